@@ -100,7 +100,7 @@ impl RecipeChecks {
             self.barriers.on_change(event, state)?;
             self.workers.on_change(event, &self.assignments, state)?;
             self.limits.on_change(event, entry.time_ms, state)?;
-            self.functions.on_change(event, (applied.zxid, entry.time_ms), state)?;
+            self.functions.on_change(event, (entry, applied.zxid), state)?;
             match event.kind {
                 TreeEventKind::Deleted => {
                     let claim = self.claims.remove(path);

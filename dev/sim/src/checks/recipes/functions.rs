@@ -1,47 +1,74 @@
 //! Checks the pause and the limit that operators set for the function [`HOOK`].
 //!
-//! An assignment may already be in flight when a setting changes. The rules therefore apply to the
-//! tasks that were submitted after the change:
+//! - No task is assigned during a pause.
+//! - After an assignment, the function has at most `max_running` assignments.
+//! - In any interval of the period, the log records at most `max_starts` starts.
 //!
-//! - Such a task is not assigned during a pause.
-//! - After its assignment, the function has at most `max_running` assignments.
-//! - In any interval of the period, the log records at most `max_starts` starts of such tasks.
+//! An assignment may already be in flight when a setting changes. A setting therefore binds the
+//! tasks that have entered the queue since. It binds all other tasks [`IN_FLIGHT_MS`] after the same
+//! session has assigned such a task of any function, which proves that it has seen the change.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use pinfold_recipes::FunctionLimit;
-use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
+use pinfold_state::{Entry, StateMachine, TreeEvent, TreeEventKind};
 use serde_json::Value;
 
 use super::assignments::{AssignmentId, read_head};
 use super::jobs::{JOBS, needs_of};
-use super::limits::StartRecord;
+use super::limits::{StartRecord, Starts};
 
 /// The function that the operators pause and limit.
 pub(crate) const HOOK: &str = "hook";
+/// How long a master needs to send the assignments that it has decided on, in milliseconds.
+const IN_FLIGHT_MS: i64 = 1_000;
 
 fn is_hook(head: &Value) -> bool {
     needs_of(head).any(|need| need.strip_suffix("()") == Some(HOOK))
 }
 
 struct Assignment {
-    submitted: i64,
     czxid: i64,
+    /// Whether the assignment counts towards the current `max_starts` once it starts.
+    is_counted: bool,
     is_started: bool,
+}
+
+/// A pause or a limit.
+struct Setting<T> {
+    value: T,
+    zxid: i64,
+    /// The time at which each session first assigned a task that is newer than the setting.
+    seen_ms: BTreeMap<i64, i64>,
+}
+
+impl<T: Copy> Setting<T> {
+    fn new(value: T, zxid: i64) -> Setting<T> {
+        Setting { value, zxid, seen_ms: BTreeMap::new() }
+    }
+
+    /// Notes that `entry` assigns a task that entered the queue at the zxid `entered`. Returns the
+    /// value if it binds that assignment.
+    fn bind(&mut self, entry: &Entry, entered: i64) -> Option<T> {
+        if entered > self.zxid {
+            self.seen_ms.entry(entry.session_id).or_insert(entry.time_ms);
+            return Some(self.value);
+        }
+        let seen_ms = self.seen_ms.get(&entry.session_id)?;
+        (seen_ms + IN_FLIGHT_MS <= entry.time_ms).then_some(self.value)
+    }
 }
 
 #[derive(Default)]
 pub(crate) struct FunctionChecks {
-    /// The zxid of the current pause.
-    paused_at: Option<i64>,
-    /// The current limit, and the zxid that set it.
-    limit: Option<(FunctionLimit, i64)>,
-    /// The zxid at which each task was submitted.
-    submitted: BTreeMap<String, i64>,
+    pause: Option<Setting<()>>,
+    limit: Option<Setting<FunctionLimit>>,
+    /// The zxid at which each task last entered the queue.
+    entered: BTreeMap<String, i64>,
     /// The existing assignments, keyed by worker and task.
     assignments: BTreeMap<(String, String), Assignment>,
-    /// The times of the latest starts under the current limit.
-    starts: VecDeque<i64>,
+    /// The starts under the current limit.
+    starts: Starts,
     /// The `max_running` that has applied to each assignment, or 0 if none has.
     max_running: BTreeMap<AssignmentId, u32>,
 }
@@ -53,11 +80,11 @@ impl FunctionChecks {
         self.max_running.get(id).copied()
     }
 
-    /// Processes one tree event of an entry that has this zxid and time.
+    /// Processes one tree event of an log entry that has this zxid.
     pub(crate) fn on_change(
         &mut self,
         event: &TreeEvent,
-        (zxid, now_ms): (i64, i64),
+        (entry, zxid): (&Entry, i64),
         state: &StateMachine,
     ) -> Result<(), String> {
         use TreeEventKind::{Created, DataChanged, Deleted};
@@ -65,47 +92,54 @@ impl FunctionChecks {
         let head = || read_head(state, &event.path);
         match (&rest.split('/').collect::<Vec<_>>()[1..], event.kind) {
             (["functions", "paused-hook"], kind) => {
-                self.paused_at = (kind != Deleted).then_some(zxid)
+                self.pause = (kind != Deleted).then(|| Setting::new((), zxid));
             }
             (["functions", "limit-hook"], _) => {
-                self.limit = head().and_then(|it| serde_json::from_value(it).ok()).zip(Some(zxid));
-                self.starts.clear();
+                let limit = head().and_then(|head| serde_json::from_value(head).ok());
+                self.limit = limit.map(|limit| Setting::new(limit, zxid));
+                self.assignments.values_mut().for_each(|it| it.is_counted = false);
+                self.starts = Starts::default();
             }
-            (["tasks", task], Created) => {
-                _ = self.submitted.entry((*task).to_owned()).or_insert(zxid)
-            }
-            (["assign", worker, task], Created) if head().is_some_and(|head| is_hook(&head)) => {
-                let submitted = self.submitted.get(*task).copied().unwrap_or(0);
-                let assignment = Assignment { submitted, czxid: zxid, is_started: false };
-                self.assignments.insert(((*worker).to_owned(), (*task).to_owned()), assignment);
-                let max_running = self.limit_for(submitted).max_running;
-                self.max_running.insert((zxid, (*task).to_owned()), max_running);
-                return self.check_assignment(task, submitted);
+            (["tasks", task], Created) => _ = self.entered.insert((*task).to_owned(), zxid),
+            (&["assign", worker, task], Created) => {
+                let entered = self.entered.get(task).copied().unwrap_or(0);
+                let pause = self.pause.as_mut().and_then(|it| it.bind(entry, entered));
+                let limit = self.limit.as_mut().and_then(|it| it.bind(entry, entered));
+                if head().is_some_and(|head| is_hook(&head)) {
+                    verify!(
+                        pause.is_none(),
+                        "{task} was assigned although its function is paused"
+                    )?;
+                    return self.on_assigned((worker, task), zxid, limit.unwrap_or_default());
+                }
             }
             (["assign", worker, task], Deleted) => {
-                self.assignments.remove(&((*worker).to_owned(), (*task).to_owned()));
+                let ended = self.assignments.remove(&((*worker).to_owned(), (*task).to_owned()));
+                if ended.is_some_and(|it| it.is_counted && it.is_started) {
+                    self.starts.on_unassigned(task, state);
+                }
             }
             (["assign", worker], DataChanged) => {
                 let record = head().and_then(|head| serde_json::from_value(head).ok());
-                return record.map_or(Ok(()), |record| self.on_starts(worker, &record, now_ms));
+                return record
+                    .map_or(Ok(()), |record| self.on_starts(worker, &record, entry.time_ms));
             }
             _ => {}
         }
         Ok(())
     }
 
-    /// Returns the current limit if it was set before `submitted`.
-    fn limit_for(&self, submitted: i64) -> FunctionLimit {
-        self.limit.filter(|(_, at)| *at < submitted).map(|(limit, _)| limit).unwrap_or_default()
-    }
-
-    fn check_assignment(&self, task: &str, submitted: i64) -> Result<(), String> {
-        verify!(
-            self.paused_at.is_none_or(|at| submitted < at),
-            "{task} was assigned although its function was paused before it was submitted"
-        )?;
-        let (max_running, assigned) =
-            (self.limit_for(submitted).max_running, self.assignments.len());
+    /// Adds an assignment of the function, and checks it against the limit that binds it.
+    fn on_assigned(
+        &mut self,
+        (worker, task): (&str, &str),
+        czxid: i64,
+        FunctionLimit { max_running, max_starts, .. }: FunctionLimit,
+    ) -> Result<(), String> {
+        let assignment = Assignment { czxid, is_counted: max_starts > 0, is_started: false };
+        self.assignments.insert((worker.to_owned(), task.to_owned()), assignment);
+        self.max_running.insert((czxid, task.to_owned()), max_running);
+        let assigned = self.assignments.len();
         verify!(
             max_running == 0 || assigned <= max_running as usize,
             "{task} was assigned although its function has {assigned} assignments with it, and \
@@ -114,26 +148,15 @@ impl FunctionChecks {
     }
 
     fn on_starts(&mut self, worker: &str, record: &StartRecord, now_ms: i64) -> Result<(), String> {
-        let mut started = Vec::new();
+        let Some(limit) = &self.limit else { return Ok(()) };
+        let FunctionLimit { max_starts, period_ms, .. } = limit.value;
         for ((holder, task), assignment) in &mut self.assignments {
             if holder == worker
                 && record.covers(task, assignment.czxid)
                 && !std::mem::replace(&mut assignment.is_started, true)
+                && assignment.is_counted
             {
-                started.push(assignment.submitted);
-            }
-        }
-        for submitted in started {
-            let FunctionLimit { max_starts, period_ms, .. } = self.limit_for(submitted);
-            if max_starts > 0 {
-                self.starts.retain(|at| now_ms - at < period_ms as i64);
-                self.starts.push_back(now_ms);
-                let starts = self.starts.len();
-                verify!(
-                    starts <= max_starts as usize,
-                    "{HOOK} started {starts} tasks within {period_ms} ms, but max_starts is \
-                     {max_starts}"
-                )?;
+                self.starts.add((task, now_ms), (HOOK, max_starts, period_ms))?;
             }
         }
         Ok(())

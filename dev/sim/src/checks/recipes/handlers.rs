@@ -13,7 +13,7 @@
 //! | The session ends | A last attempt that continues | All but an operator's retry, `on_failure` and a later limit of the function |
 //! | The time limit passes | Those that no supervisor kills | Their limit key, if the worker can report them |
 //! | A cancellation | Those of plain workers and claims | Their limit key and their job, if the worker can report them |
-//! | A purge | All | Their limit key, if the worker can report them |
+//! | A purge | Those of plain workers and claims | Their limit key, if the worker can report them |
 //!
 //! A claim is never reported. A worker can report a handler while it is registered, unless the run
 //! has had a fault or the master has changed within [`REPORT_MS`] of the revocation.
@@ -234,8 +234,8 @@ impl Handler {
     fn may_lose(&self, Assignment { head, .. }: &Assignment, end: &End) -> bool {
         match (end.cause, self.kind) {
             (EndCause::Other, _) => false,
-            (EndCause::Purge, _) | (_, HostKind::Claimer | HostKind::Plain) => true,
-            (_, HostKind::Supervised) => false,
+            (_, HostKind::Claimer | HostKind::Plain) => true,
+            (_, HostKind::Supervised) | (EndCause::Purge, _) => false,
             (EndCause::TimeLimit, HostKind::InProcess) => true,
             // A cancellation does not extend the time limit.
             (EndCause::Cancellation, HostKind::InProcess) => {

@@ -3,9 +3,11 @@
 //! A task starts only after its inputs are done, and receives their results. It fails because of an
 //! input only if that input has ended without a result, and it does not wait for such an input.
 //! Retention deletes no record that an unfinished or a failed task needs. [`repairs`] has the rules
-//! for retries, and [`keys`] those for the lifetime of a key.
+//! for retries, [`keys`] those for the lifetime of a key, and [`alerts`] those for `on_failure`.
 
+mod alerts;
 mod keys;
+mod removals;
 mod repairs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +17,10 @@ use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use self::repairs::Repairs;
+pub(crate) use self::removals::Removal;
+use self::removals::Removals;
+use self::repairs::{Repairs, check_options};
+use super::assignments::read_head;
 
 /// The root of the task queue.
 pub(crate) const JOBS: &str = "/jobs";
@@ -85,6 +90,18 @@ enum Stage {
     Deleted,
 }
 
+/// What happens to a cancelled task once its handler has ended. It is stored in the mark with which
+/// a cancellation keeps the assignment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Sequel {
+    #[default]
+    Letter,
+    Retry,
+    Forget,
+    Purge,
+}
+
 #[derive(Debug, Default)]
 struct Task {
     call: Call,
@@ -93,6 +110,8 @@ struct Task {
     /// The header of the task's latest dead letter.
     letter: Value,
     stage: Stage,
+    /// The sequel in the mark of an assigned task, if it has been cancelled.
+    mark: Option<Sequel>,
     /// The zxid at which the task was submitted.
     created_at: i64,
     /// The zxid at which the task reached its stage.
@@ -101,13 +120,22 @@ struct Task {
     token: i64,
     /// The zxid since which the task has needed its current inputs without interruption.
     needs_since: i64,
+    /// The time of that zxid, in milliseconds since the Unix epoch.
+    needs_since_ms: i64,
     result: Option<Value>,
     /// The time at which the latest result or dead letter is due for deletion, in milliseconds
     /// since the Unix epoch.
     expiry_ms: i64,
-    revived_at: i64,
-    /// Whether an operator has tried to forget the task.
-    is_forgettable: bool,
+    /// The zxid at which the task last stopped being unfinished.
+    ended_at: i64,
+    /// The zxid at which the task last stopped being failed.
+    failed_until: i64,
+    /// The zxids of the creation and the deletion of the last dead letter that a retry has deleted.
+    revived: (i64, i64),
+    /// The zxid of the latest retry, which may only have changed a mark.
+    retried_at: i64,
+    /// Whether an operator has deleted the task.
+    is_removed: bool,
 }
 
 impl Task {
@@ -115,13 +143,29 @@ impl Task {
         matches!(self.stage, Stage::Waiting | Stage::Assigned)
     }
 
-    fn is_deleted(&self) -> bool {
-        self.stage == Stage::Deleted
+    /// Returns `true` if the task was unfinished at some time after `zxid`.
+    fn was_unfinished_after(&self, zxid: i64) -> bool {
+        self.is_unfinished() || self.ended_at > zxid
     }
 
-    /// Returns `true` if an operator may have deleted the task.
-    fn is_disposable(&self) -> bool {
-        self.is_forgettable || needs_of(&self.head).any(|it| it.strip_suffix("()") == Some(SCRAP))
+    /// Returns `true` if the task is unfinished in the eyes of a caller, who sees a mark at once.
+    fn is_live(&self) -> bool {
+        self.is_unfinished() && matches!(self.mark, None | Some(Sequel::Retry))
+    }
+
+    /// Returns `true` if the task has a dead letter, or will have one once its handler has ended.
+    fn is_failed(&self) -> bool {
+        self.stage == Stage::Dead || self.mark == Some(Sequel::Letter)
+    }
+
+    /// Returns `true` if the task was failed at some time after `zxid`.
+    fn was_failed_after(&self, zxid: i64) -> bool {
+        self.is_failed() || self.failed_until > zxid
+    }
+
+    /// Returns `true` if the task is deleted, or will be once its handler has ended.
+    fn is_deleted(&self) -> bool {
+        self.stage == Stage::Deleted || matches!(self.mark, Some(Sequel::Forget | Sequel::Purge))
     }
 
     /// Returns the input whose failure has made this task fail.
@@ -177,11 +221,13 @@ pub(crate) struct JobChecks {
     tasks: BTreeMap<String, Task>,
     /// The task that has each key.
     key_holders: BTreeMap<String, String>,
+    has_master: bool,
     /// The zxid of the latest log entry.
     zxid: i64,
     /// The time of that entry, in milliseconds since the Unix epoch.
     now_ms: i64,
     repairs: Repairs,
+    removals: Removals,
 }
 
 /// Returns the name and the stage of the task that `path` belongs to.
@@ -206,6 +252,11 @@ pub(super) fn is_scheduled(head: &Value) -> bool {
     head["id"].as_str().is_some_and(|id| id.split('@').next() == Some(SCHEDULE))
 }
 
+/// Returns `true` if a replay has created the task with this header, under a new ID.
+fn is_replayed(head: &Value) -> bool {
+    head["id"].as_str().is_some_and(|id| id.starts_with("replay-"))
+}
+
 /// Returns the task whose output a waiting task with this header has returned.
 fn forward_of(head: &Value) -> Option<String> {
     let links = needs_of(head).find_map(|need| need.strip_prefix("workflow:"))?;
@@ -227,18 +278,13 @@ impl JobChecks {
         self.tasks.keys().rev().take(count).cloned().collect()
     }
 
-    /// Returns the tasks that have a dead letter, starting with the newest. With `only_dependents`,
-    /// they must have failed because of an input.
+    /// Returns the failed tasks, starting with the newest. With `only_dependents`, they must
+    /// have failed because of an input.
     pub(crate) fn dead(&self, only_dependents: bool) -> Vec<String> {
         let dead = self.tasks.iter().rev().filter(|(_, task)| {
-            task.stage == Stage::Dead && (!only_dependents || task.failed_input().is_some())
+            task.is_failed() && (!only_dependents || task.failed_input().is_some())
         });
         dead.map(|(name, _)| name.clone()).collect()
-    }
-
-    /// Notes that an operator is about to forget a task.
-    pub(crate) fn allow_deletion(&mut self, name: &str) {
-        self.tasks.get_mut(name).into_iter().for_each(|task| task.is_forgettable = true);
     }
 
     pub(super) fn lineage(&self, name: &str) -> Lineage {
@@ -265,53 +311,76 @@ impl JobChecks {
         state: &StateMachine,
     ) -> Result<(), String> {
         (self.zxid, self.now_ms) = (zxid, now_ms);
-        let (mut failed, mut announced, mut left) = (Vec::new(), Vec::new(), Vec::new());
+        let (failures, mut announced, mut left) = (self.failures(events), Vec::new(), Vec::new());
         for event in events {
+            if event.kind == TreeEventKind::DataChanged
+                && event.path.strip_prefix(JOBS) == Some("/dead")
+            {
+                self.removals.on_discards(&read_head(state, &event.path).unwrap_or_default());
+            }
             let Some((name, stage)) = parse(&event.path) else { continue };
             if event.kind == TreeEventKind::Deleted {
                 left.push((name, stage));
             }
-            let is_replaced = event.kind == TreeEventKind::DataChanged && stage == Stage::Waiting;
             let Ok((Some(data), _)) = state.get_data(&event.path, &[]) else { continue };
-            if event.kind != TreeEventKind::Created && !is_replaced {
-                continue;
-            }
             let mut values = serde_json::Deserializer::from_slice(&data).into_iter::<Value>();
             let (Some(Ok(head)), Some(Ok(body))) = (values.next(), values.next()) else {
                 return Err(format!("{} is not a record with JSON data", event.path));
             };
+            match (event.kind, stage) {
+                (TreeEventKind::Created, _) | (TreeEventKind::DataChanged, Stage::Waiting) => {}
+                (TreeEventKind::DataChanged, Stage::Assigned) => {
+                    self.on_mark(name, &head["cancelled"])?;
+                    continue;
+                }
+                _ => continue,
+            }
             if !self.tasks.contains_key(name) {
-                if head["id"].as_str().is_some_and(|id| id.starts_with("replay-")) {
+                if is_replayed(&head) {
                     self.on_renamed(name, &head, &left)?;
-                } else if head["key"] != ALERT_KEY {
-                    announced.extend(body["args"].get(0).map(|failure| failure["id"].clone()));
+                } else {
+                    announced.extend(body["args"][0]["id"].as_str().map(str::to_owned));
                 }
                 self.check_first_submission(name, &body["part"])?;
-                let task = Task { created_at: zxid, needs_since: zxid, ..Task::default() };
+                let (created_at, needs_since, needs_since_ms) = (zxid, zxid, now_ms);
+                let task = Task { created_at, needs_since, needs_since_ms, ..Task::default() };
                 self.tasks.insert(name.to_owned(), task);
             }
             self.check_move(name, stage, (&head, &body))?;
             let Some(task) = self.tasks.get_mut(name) else { continue };
             task.apply(stage, (head, body), (zxid, now_ms))?;
-            if stage == Stage::Dead && task.call.has_on_failure && !task.call.shares_alert {
-                failed.push(Value::from(name));
-            }
         }
         left.retain(|(name, _)| self.tasks.get(*name).is_some_and(|task| task.since < zxid));
         self.on_deleted(&left)?;
         events.iter().try_for_each(|event| self.on_key_change(event, state))?;
-        verify!(
-            failed == announced,
-            "{failed:?} failed, but on_failure was called for {announced:?}"
-        )
+        failures.check(&announced)
+    }
+
+    /// Checks the mark of an assignment that has been written, if it has one.
+    fn on_mark(&mut self, name: &str, mark: &Value) -> Result<(), String> {
+        let sequel = Option::<Sequel>::deserialize(&mark["then"]).map_err(|it| it.to_string())?;
+        let (task, sequel) = (&self.tasks[name], sequel.unwrap_or_default());
+        if mark.is_null() || task.mark == Some(sequel) {
+            return Ok(());
+        }
+        verify!(!task.is_deleted(), "{name} was marked for {sequel:?} after it was deleted")?;
+        let is_removed = matches!(sequel, Sequel::Forget | Sequel::Purge);
+        verify!(!is_removed || self.removals.selects(name, task), "{name} vanished while it ran")?;
+        if sequel == Sequel::Retry {
+            self.check_revival(name, &task.head)?;
+        }
+        let Some(task) = self.tasks.get_mut(name) else { return Ok(()) };
+        task.change(Stage::Assigned, Some(sequel), self.zxid);
+        task.is_removed = is_removed;
+        Ok(())
     }
 
     /// Checks that a handler only submits a part again if that was deleted without succeeding.
     fn check_first_submission(&self, name: &str, part: &Value) -> Result<(), String> {
         let Ok(part) = <(String, u32)>::deserialize(part) else { return Ok(()) };
         let is_repeated = |task: &Task| {
-            let is_lost = task.result.is_none() || task.is_disposable();
-            task.call.part.as_ref() == Some(&part) && !(task.stage == Stage::Deleted && is_lost)
+            let is_lost = task.result.is_none() || task.is_removed;
+            task.call.part.as_ref() == Some(&part) && !(task.is_deleted() && is_lost)
         };
         match self.tasks.iter().find(|(_, task)| is_repeated(task)) {
             Some((other, _)) => Err(format!("{name} repeats {other}, which is the part {part:?}")),
@@ -319,9 +388,11 @@ impl JobChecks {
         }
     }
 
-    /// Returns `true` if `task` need not wait for `input`, or did not have to at some time.
+    /// Returns `true` if the waiting `task` need not wait for `input`, or did not have to at some
+    /// time. After the first assignment, it is the worker that notices a retried input.
     fn was_ready(&self, task: &Task, input: &str) -> bool {
-        let has_failed = self.tasks.get(input).is_some_and(|it| !it.letter.is_null());
+        let since = if task.token == 0 { task.since } else { task.created_at };
+        let has_failed = self.tasks.get(input).is_some_and(|it| it.was_failed_after(since));
         self.result(input).is_some() || (has_failed && task.accepts_failure_of(input))
     }
 
@@ -335,9 +406,18 @@ impl JobChecks {
         let task = &self.tasks[name];
         verify!(task.result.is_none(), "{name} became {stage:?} after it was done")?;
         verify!(task.stage != Stage::Deleted, "{name} became {stage:?} after it was deleted")?;
+        let may_follow_mark = match task.mark {
+            None => true,
+            Some(Sequel::Letter) => stage == Stage::Dead && head["cause"] == "cancelled",
+            // The task can be cancelled again.
+            Some(Sequel::Retry) => stage == Stage::Waiting || head["cause"] == "cancelled",
+            Some(Sequel::Forget | Sequel::Purge) => false,
+        };
+        verify!(may_follow_mark, "{name} became {stage:?} although its mark was {:?}", task.mark)?;
         let needs = task.needs();
         match (stage, task.forward()) {
             (Stage::Waiting, _) if task.stage == Stage::Dead => self.check_revival(name, head),
+            (Stage::Waiting, _) if task.mark.is_some() => check_options(name, &task.head, head),
             (Stage::Waiting, _) => self.check_alone(name, head, false),
             (Stage::Assigned, Some(other)) => {
                 Err(format!("{name} ran again after it had returned the output of {other}"))
@@ -376,9 +456,9 @@ impl JobChecks {
     /// A task that does not need the result may only do so if the input did not succeed, or if
     /// there was an attempt to delete it before it succeeded.
     fn is_missing(&self, input: &str, needs_result: bool) -> bool {
-        self.tasks.get(input).is_some_and(|input| {
-            let is_doubtful = input.is_disposable() || input.revived_at > 0;
-            input.stage == Stage::Deleted && (needs_result || input.result.is_none() || is_doubtful)
+        self.tasks.get(input).is_some_and(|task| {
+            let is_doubtful = self.removals.was_nearly_discarded(input, task);
+            task.is_deleted() && (needs_result || task.result.is_none() || is_doubtful)
         })
     }
 
@@ -399,14 +479,16 @@ impl JobChecks {
     /// Checks the tasks that have left a stage without reaching another.
     ///
     /// A task that is submitted at the last moment may lose the race against retention, but not one
-    /// that was already waiting when the record was created.
+    /// that was already waiting when the record was created or expired.
     fn on_deleted(&mut self, deleted: &[(&str, Stage)]) -> Result<(), String> {
         for (name, _) in deleted {
-            self.tasks.get_mut(*name).into_iter().for_each(|task| task.stage = Stage::Deleted);
+            let Some(task) = self.tasks.get_mut(*name) else { continue };
+            task.is_removed |= self.removals.selects(name, task);
+            task.change(Stage::Deleted, None, self.zxid);
         }
         for &(name, stage) in deleted {
             let record = &self.tasks[name];
-            if record.is_disposable() || self.repairs.is_renamed(name) {
+            if record.is_removed || self.repairs.is_renamed(name) {
                 continue;
             }
             verify!(matches!(stage, Stage::Done | Stage::Dead), "{name} vanished from {stage:?}")?;
@@ -418,8 +500,11 @@ impl JobChecks {
                 }
             };
             let needs_it = |task: &Task| {
+                let was_early = task.needs_since < record.since
+                    || task.needs_since_ms + CLOCK_TOLERANCE_MS < record.expiry_ms;
                 keeps(task)
-                    && task.needs_since < record.since
+                    && was_early
+                    && !task.is_deleted()
                     && task.needs().iter().any(|it| it == name)
             };
             if let Some((other, task)) = self.tasks.iter().find(|(_, task)| needs_it(task)) {
@@ -435,19 +520,19 @@ impl JobChecks {
         let tasks: Vec<_> = self.tasks.values().filter(|task| task.head["key"] == key).collect();
         let edits: Vec<_> = tasks.iter().map(|task| task.call.edit).collect();
         // A repair can bring back an earlier call.
-        let is_repaired = tasks.iter().any(|task| !task.letter.is_null());
+        let is_repaired = tasks.iter().any(|task| task.retried_at > 0 || is_replayed(&task.head));
         verify!(
             is_repaired || (edits.is_sorted() && edits.last() == Some(&count)),
             "{count} calls replaced the task with key {key}, but left the calls {edits:?}"
         )
     }
 
-    /// Checks the payload that a handler has received.
-    pub(crate) fn check_call(&self, name: &str, call: &Call) -> Result<(), String> {
+    /// Checks the payload that a handler has received for the assignment with this fencing token.
+    pub(crate) fn check_call(&self, name: &str, token: i64, call: &Call) -> Result<(), String> {
         let expected: Vec<_> = call.inputs.iter().map(|input| self.result(input)).collect();
         let is_expected = |((value, result), input): ((&Value, &Option<&Value>), &String)| {
             let is_failure = call.accepts_failures && value["value"]["id"] == **input;
-            Some(value) == *result || (is_failure && !self.tasks[input].letter.is_null())
+            Some(value) == *result || (is_failure && self.tasks[input].was_failed_after(token))
         };
         verify!(
             call.values.iter().zip(&expected).zip(&call.inputs).all(is_expected),
@@ -482,10 +567,10 @@ impl Task {
         match stage {
             Stage::Waiting => {
                 if self.stage == Stage::Dead {
-                    self.revived_at = zxid;
+                    self.revived = (self.since, zxid);
                 }
                 if forward_of(&head) != forward_of(&self.head) {
-                    self.needs_since = zxid;
+                    (self.needs_since, self.needs_since_ms) = (zxid, now_ms);
                 }
                 self.call = Call::deserialize(&body).map_err(|error| error.to_string())?;
                 self.head = head;
@@ -502,7 +587,23 @@ impl Task {
             }
             Stage::Deleted => {}
         }
-        (self.stage, self.since) = (stage, zxid);
+        self.change(stage, None, zxid);
+        self.since = zxid;
         Ok(())
+    }
+
+    /// Sets the stage and the mark, and notes the states that end with that.
+    fn change(&mut self, stage: Stage, mark: Option<Sequel>, zxid: i64) {
+        let (was_unfinished, was_failed) = (self.is_unfinished(), self.is_failed());
+        (self.stage, self.mark) = (stage, mark);
+        if was_unfinished && !self.is_unfinished() {
+            self.ended_at = zxid;
+        }
+        if was_failed && !self.is_failed() {
+            self.failed_until = zxid;
+        }
+        if was_failed && self.is_live() {
+            self.retried_at = zxid;
+        }
     }
 }

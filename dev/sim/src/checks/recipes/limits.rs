@@ -1,7 +1,8 @@
 //! Checks that no limit key exceeds its limit.
 //!
 //! - At every zxid, a key has at most `max_running` assignments.
-//! - In any interval of its period, the log records at most `max_starts` starts of a key.
+//! - In any interval of its period, the log records at most `max_starts` starts of a key. A start
+//!   does not count if the worker has returned the task before it called the handler.
 //!
 //! [`handlers`](super::handlers) checks `max_running` against the handlers.
 
@@ -11,6 +12,7 @@ use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::assignments::read_head;
 use super::jobs::{JOBS, needs_of};
 
 /// A limit key and its limit, in which 0 means no limit.
@@ -55,6 +57,40 @@ impl StartRecord {
     }
 }
 
+/// The recorded starts that count against one `max_starts`.
+#[derive(Default)]
+pub(super) struct Starts {
+    /// The time and the task of each start in the latest period.
+    recent: VecDeque<(i64, String)>,
+}
+
+impl Starts {
+    /// Adds a start, and checks it against the limit of `owner`.
+    pub(super) fn add(
+        &mut self,
+        (task, now_ms): (&str, i64),
+        (owner, max_starts, period_ms): (&str, u32, u64),
+    ) -> Result<(), String> {
+        self.recent.retain(|(at_ms, _)| now_ms - at_ms < period_ms as i64);
+        self.recent.push_back((now_ms, task.to_owned()));
+        verify!(
+            max_starts == 0 || self.recent.len() <= max_starts as usize,
+            "{owner} started {} tasks within {} ms, but max_starts is {max_starts} per {period_ms} ms",
+            self.recent.len(),
+            now_ms - self.recent[0].0
+        )
+    }
+
+    /// Removes the latest start of `task` if it waits again without having run.
+    pub(super) fn on_unassigned(&mut self, task: &str, state: &StateMachine) {
+        let head = read_head(state, &format!("{JOBS}/tasks/{task}")).unwrap_or_default();
+        let latest = self.recent.iter().rposition(|(_, other)| other == task);
+        if let Some(at) = latest.filter(|_| head["unstarted"] == true) {
+            self.recent.remove(at);
+        }
+    }
+}
+
 struct LimitedAssignment {
     key: usize,
     czxid: i64,
@@ -66,8 +102,7 @@ struct LimitedAssignment {
 pub(crate) struct LimitChecks {
     /// The existing assignments, keyed by path.
     assignments: BTreeMap<String, LimitedAssignment>,
-    /// The times of each key's latest starts.
-    starts: [VecDeque<i64>; KEYS.len()],
+    starts: [Starts; KEYS.len()],
     /// The key of each task that has not finished, by task ID.
     unfinished: BTreeMap<String, usize>,
 }
@@ -103,7 +138,9 @@ impl LimitChecks {
             }
             (["assign", _, task], TreeEventKind::Deleted, _) => {
                 self.unfinished.remove(*task);
-                self.assignments.remove(path);
+                if let Some(ended) = self.assignments.remove(path).filter(|it| it.is_started) {
+                    self.starts[ended.key].on_unassigned(task, state);
+                }
             }
             (["assign", _], TreeEventKind::DataChanged, _) => {
                 let record = serde_json::from_slice(header).map_err(|error| error.to_string())?;
@@ -128,23 +165,12 @@ impl LimitChecks {
     /// Counts the assignments under `parent` that a new start record covers.
     fn on_starts(&mut self, parent: &str, record: &StartRecord, now_ms: i64) -> Result<(), String> {
         for (path, assignment) in &mut self.assignments {
-            let is_covered = path.rsplit_once('/').is_some_and(|(worker, task)| {
-                worker == parent && record.covers(task, assignment.czxid)
-            });
-            if !is_covered || std::mem::replace(&mut assignment.is_started, true) {
-                continue;
+            let Some((worker, task)) = path.rsplit_once('/') else { continue };
+            let is_covered = worker == parent && record.covers(task, assignment.czxid);
+            if is_covered && !std::mem::replace(&mut assignment.is_started, true) {
+                let LimitedKey { name, max_starts, period_ms, .. } = KEYS[assignment.key];
+                self.starts[assignment.key].add((task, now_ms), (name, max_starts, period_ms))?;
             }
-            let LimitedKey { name, max_starts, period_ms, .. } = KEYS[assignment.key];
-            let starts = &mut self.starts[assignment.key];
-            starts.retain(|at| now_ms - at < period_ms as i64);
-            starts.push_back(now_ms);
-            verify!(
-                max_starts == 0 || starts.len() <= max_starts as usize,
-                "key {name} started {} tasks within {} ms, but max_starts is {max_starts} per \
-                 {period_ms} ms",
-                starts.len(),
-                now_ms - starts[0]
-            )?;
         }
         Ok(())
     }

@@ -39,6 +39,7 @@ struct Task {
     serial: Serial,
     /// The number of znodes, which is 0 once the task has been deleted.
     znodes: u32,
+    was_assigned: bool,
     finished_ms: Option<u64>,
     deleted_ms: Option<u64>,
 }
@@ -102,6 +103,7 @@ impl SubmitChecks {
                 TreeEventKind::Deleted => task.znodes -= 1,
                 _ => {}
             }
+            task.was_assigned |= parent.starts_with("/assign/");
             if matches!(parent, "/results" | "/dead") {
                 task.finished_ms.get_or_insert(now_ms);
             }
@@ -134,8 +136,10 @@ impl SubmitChecks {
 
     fn check_key_is_free(&mut self, name: &str, key: u64) -> Result<(), String> {
         let Some(holder) = self.holders.insert(key, name.to_owned()) else { return Ok(()) };
+        let task = &self.tasks[&holder];
         verify!(
-            lifetime(key) == KeyUntil::Started || self.tasks[&holder].released_ms().is_some(),
+            (lifetime(key) == KeyUntil::Started && task.was_assigned)
+                || task.released_ms().is_some(),
             "{name} was created while {holder} still held their key {key}"
         )
     }

@@ -19,7 +19,6 @@ use tokio::time::sleep;
 use super::User;
 use crate::checks::recipes::handlers::HostKind;
 use crate::checks::recipes::jobs::{DEAD_RETENTION, JOBS, JobChecks, RETENTION};
-use crate::faults::schedule::is_calm;
 use crate::world::network::Host;
 use crate::world::phase::CurrentPhase;
 use crate::{Bug, Random};
@@ -31,7 +30,6 @@ const RECENT: usize = 16;
 #[derive(Clone, Copy, Debug)]
 struct Script {
     seed: u64,
-    is_calm: bool,
     has_master: bool,
     /// Whether tasks depend on each other. If not, a replay gives a task a new ID.
     has_workflows: bool,
@@ -45,7 +43,6 @@ impl Script {
         let has_master = seed % 5 != 2;
         Script {
             seed,
-            is_calm: is_calm(seed),
             has_master,
             has_workflows: seed % 7 != 4,
             saturates_limits: has_master && seed % 3 == 1,
@@ -80,7 +77,7 @@ pub(crate) async fn run(
         tokio::spawn(lead_and_resign(fork(), script));
     }
     if number < 2 {
-        tokio::spawn(operator::run(fork(), script));
+        tokio::spawn(operator::run(fork()));
     }
     if number == 0 {
         tokio::spawn(submitter::run(fork(), script));

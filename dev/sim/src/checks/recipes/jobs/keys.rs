@@ -15,7 +15,9 @@ impl JobChecks {
         event: &TreeEvent,
         state: &StateMachine,
     ) -> Result<(), String> {
-        let key = event.path.strip_prefix(JOBS).and_then(|rest| rest.strip_prefix("/keys/"));
+        let Some(rest) = event.path.strip_prefix(JOBS) else { return Ok(()) };
+        self.has_master |= rest.starts_with("/master/");
+        let key = rest.strip_prefix("/keys/");
         let Some(key) = key.filter(|key| !key.contains('/')) else { return Ok(()) };
         if let Some(head) = read_head(state, &event.path) {
             // A new key has only the submission ID of its task.
@@ -37,10 +39,10 @@ impl JobChecks {
         Ok(())
     }
 
-    /// Checks that no result still has its key.
+    /// Checks that no result still has its key. Only a master enforces retention.
     pub(super) fn check_keys_ended(&self) -> Result<(), String> {
         let mut holders = self.key_holders.iter().map(|(key, name)| (key, name, &self.tasks[name]));
-        match holders.find(|(.., task)| task.stage == Stage::Done) {
+        match holders.find(|(.., task)| self.has_master && task.stage == Stage::Done) {
             Some((key, name, task)) => Err(format!(
                 "{name} still has the key {key}, {} ms after its retention",
                 self.now_ms - task.expiry_ms

@@ -1,7 +1,8 @@
 //! Checks that no retry or replay repeats finished work, and that each obeys the rules of a submit.
 //!
 //! - A handler that has returned an output only runs again if the cause of its failure was deleted.
-//! - A retry reaches the tasks that failed by themselves, and they revive the rest.
+//! - A retry reaches the tasks that failed by themselves, and they revive the rest. A task may
+//!   only stay failed if another one has had its key or its schedule during the call.
 //! - A cancelled task is only revived by a call that names it.
 //! - A revived task keeps its options. It does not wait beside a task with its key or of its
 //!   schedule.
@@ -19,6 +20,8 @@ pub(super) struct Repairs {
     /// The tasks that each call names. A call that has failed stays, because it may still apply.
     open_calls: BTreeMap<u64, Vec<String>>,
     calls: u64,
+    /// The zxid since which some call has been open.
+    busy_since: i64,
     /// The task that each task with a new ID replaces.
     originals: BTreeMap<String, String>,
 }
@@ -41,22 +44,13 @@ pub(crate) struct RepairCall {
     is_alone: bool,
     has_workflow: bool,
     /// The tasks that have failed by themselves, each with a named task that they have made fail.
+    /// A named task with a mark is its own cause.
     causes: Vec<(String, String)>,
 }
 
 impl Task {
-    /// Returns `true` if no key or schedule can keep the task from being revived.
-    fn is_free(&self) -> bool {
-        self.head["key"].is_null() && !is_scheduled(&self.head)
-    }
-
-    /// Returns `true` if the task has been assigned, possibly under the ID from before a replay.
-    fn may_have_started(&self) -> bool {
-        self.token != 0 || !self.head["cancelled_run"].is_null()
-    }
-
     fn is_cancelled(&self) -> bool {
-        self.stage == Stage::Dead && self.failed_input().is_none() && !self.has_failed_by_itself()
+        self.is_failed() && self.failed_input().is_none() && !self.has_failed_by_itself()
     }
 }
 
@@ -70,18 +64,23 @@ impl JobChecks {
             let upstream = self.upstream(name, is_passable);
             // A deleted cause makes a handler run again instead.
             if !self.needs_deleted(name) {
-                let own =
-                    upstream.iter().filter(|it| it.1.has_failed_by_itself() && it.1.is_free());
+                let is_marked = |task: &Task| task.is_failed() && task.mark.is_some();
+                let own = upstream.iter().filter(|(cause, task)| {
+                    task.has_failed_by_itself() || (cause == name && is_marked(task))
+                });
                 causes.extend(own.map(|(cause, _)| (cause.clone(), name.clone())));
             }
         }
         let has_workflow = self.tasks.values().any(|task| {
             task.call.inputs.len() + task.call.after.len() > 0 || forward_of(&task.head).is_some()
         });
-        let Repairs { open_calls, calls, .. } = &mut self.repairs;
+        let Repairs { open_calls, calls, busy_since, .. } = &mut self.repairs;
         *calls += 1;
         open_calls.insert(*calls, names);
         let is_alone = open_calls.len() == 1;
+        if is_alone {
+            *busy_since = self.zxid;
+        }
         RepairCall { number: *calls, zxid: self.zxid, is_alone, has_workflow, causes }
     }
 
@@ -90,29 +89,32 @@ impl JobChecks {
         &mut self,
         call: RepairCall,
         renamed: &[String],
-        is_calm: bool,
     ) -> Result<(), String> {
         self.repairs.open_calls.remove(&call.number);
         verify!(
             renamed.is_empty() || !call.has_workflow,
             "a replay gave {renamed:?} new IDs in a queue with a workflow"
         )?;
-        // Another call may be halfway through the same tasks.
-        if !(is_calm && call.is_alone && call.number == self.repairs.calls) {
-            return Ok(());
-        }
-        for (cause, name) in &call.causes {
+        // Another call may have revived a task on the way to a cause.
+        let was_alone = call.is_alone && call.number == self.repairs.calls;
+        for (cause, name) in call.causes.iter().filter(|(cause, name)| was_alone || cause == name) {
             let task = &self.tasks[cause];
             verify!(
-                task.stage != Stage::Dead
-                    || task.revived_at > call.zxid
+                !task.is_failed()
+                    || task.retried_at > call.zxid
+                    || self.was_contested(cause, call.zxid)
                     || self.needs_deleted(name),
                 "{name} was retried, but its cause {cause} was not"
             )?;
         }
-        for (name, task) in self.tasks.iter().filter(|(_, task)| task.is_free()) {
+        // An open call may be halfway through the dependents.
+        let since = self.repairs.busy_since;
+        for (name, task) in self.tasks.iter().filter(|_| self.repairs.open_calls.is_empty()) {
             if let Some(input) = task.failed_input()
-                && self.tasks[input].revived_at > call.zxid.max(task.since)
+                && let (failed_at, revived_at) = self.tasks[input].revived
+                && (failed_at..revived_at).contains(&task.since)
+                && revived_at > since
+                && !self.was_contested(name, since)
             {
                 return Err(format!("{input} was retried, but {name} was not revived"));
             }
@@ -120,10 +122,36 @@ impl JobChecks {
         Ok(())
     }
 
-    /// Returns `true` if `name` cannot succeed without a task that has been deleted.
+    /// Returns `true` if another task with the key or the schedule of `name` was unfinished at some
+    /// time after `zxid`.
+    fn was_contested(&self, name: &str, zxid: i64) -> bool {
+        let mut rivals = self.rivals(name, &self.tasks[name].head);
+        rivals.any(|(_, other)| other.was_unfinished_after(zxid))
+    }
+
+    /// Returns the other tasks with the key or the schedule in `head`, which is that of `name`.
+    fn rivals<'a>(
+        &'a self,
+        name: &'a str,
+        head: &'a Value,
+    ) -> impl Iterator<Item = (&'a String, &'a Task)> {
+        let is_rival = move |other: &Task| match &head["key"] {
+            Value::Null => is_scheduled(head) && is_scheduled(&other.head),
+            key => other.head["key"] == *key,
+        };
+        self.tasks.iter().filter(move |(other, task)| *other != name && is_rival(task))
+    }
+
+    /// Returns `true` if `name` cannot succeed without a task that has been deleted. An input that
+    /// has succeeded only counts if its result is needed.
     fn needs_deleted(&self, name: &str) -> bool {
-        let upstream = self.upstream(name, |task, _| task.result.is_none());
-        upstream.iter().any(|(_, task)| task.stage == Stage::Deleted)
+        let is_passable = |task: &Task, input: &str| {
+            let is_only_awaited =
+                task.forward().is_none() && task.call.inputs.iter().all(|it| it != input);
+            let is_deleted = self.tasks.get(input).is_some_and(Task::is_deleted);
+            task.result.is_none() && (!is_deleted || self.is_missing(input, !is_only_awaited))
+        };
+        self.upstream(name, is_passable).iter().any(|(_, task)| task.is_deleted())
     }
 
     /// Returns `name` and the tasks that it needs, through the links that are passable.
@@ -146,7 +174,7 @@ impl JobChecks {
         found.into_iter().collect()
     }
 
-    /// Checks that the dead task `name` may wait again, with the header `head`.
+    /// Checks that the failed task `name` may wait again, with the header `head`.
     pub(super) fn check_revival(&self, name: &str, head: &Value) -> Result<(), String> {
         let task = &self.tasks[name];
         let is_named = self.repairs.open_calls.values().flatten().any(|named| named == name);
@@ -160,7 +188,7 @@ impl JobChecks {
                 "a retry runs {name} again, which had returned the output of {output}"
             )?;
         }
-        self.check_options(name, &task.head, head)?;
+        check_options(name, &task.head, head)?;
         self.check_alone(name, head, true)
     }
 
@@ -175,18 +203,8 @@ impl JobChecks {
             return Err(format!("{name} was replayed without deleting a dead letter"));
         };
         self.repairs.originals.insert(name.to_owned(), original.to_owned());
-        self.check_options(name, &self.tasks[original].head, head)?;
+        check_options(name, &self.tasks[original].head, head)?;
         self.check_alone(name, head, true)
-    }
-
-    fn check_options(&self, name: &str, before: &Value, after: &Value) -> Result<(), String> {
-        let options = |head: &Value| {
-            let needs = needs_of(head).filter(|need| !need.starts_with("workflow:"));
-            let fields =
-                ["key", "keep", "priority", "limits", "backoff"].map(|it| head[it].clone());
-            (fields, needs.map(str::to_owned).collect::<Vec<_>>())
-        };
-        verify!(options(before) == options(after), "{name} lost options: {before} became {after}")
     }
 
     /// Checks that no other unfinished task has the key or the schedule of the waiting task `name`.
@@ -197,19 +215,32 @@ impl JobChecks {
         is_repair: bool,
     ) -> Result<(), String> {
         let key = head["key"].as_str();
-        let mut others = self.tasks.iter().filter(|it| it.0 != name && it.1.is_unfinished());
-        let conflicts = |other: &Task| match key {
-            // A key with this lifetime is taken over once its task has started.
+        let conflicts = |other: &str| match key {
+            // A submit takes such a key from a task that has started, but a retry does not.
             Some(key) if key.starts_with("started") => {
-                is_repair && other.head["key"] == key && !other.may_have_started()
+                is_repair && self.key_holders.get(key).is_some_and(|holder| holder == other)
             }
-            Some(key) => other.head["key"] == key,
-            None => is_scheduled(head) && is_scheduled(&other.head),
+            _ => true,
         };
         let shared = if key.is_some() { "key" } else { "schedule" };
-        match others.find(|(_, other)| conflicts(other)) {
+        match self.rivals(name, head).find(|(other, task)| task.is_live() && conflicts(other)) {
             Some((other, _)) => Err(format!("{name} waits beside {other}, which has its {shared}")),
             None => Ok(()),
         }
     }
+}
+
+/// Checks that a retry or a replay has kept the options of `name`.
+pub(super) fn check_options(name: &str, before: &Value, after: &Value) -> Result<(), String> {
+    let options = |head: &Value| {
+        let needs = needs_of(head).filter(|need| !need.starts_with("workflow:"));
+        let fields = ["key", "keep", "priority", "limits", "backoff"].map(|it| head[it].clone());
+        (fields, needs.map(str::to_owned).collect::<Vec<_>>())
+    };
+    // The master's default becomes the limit of a task that has none.
+    let has_same_max = before["max"].is_null() || before["max"] == after["max"];
+    verify!(
+        has_same_max && options(before) == options(after),
+        "{name} lost options: {before} became {after}"
+    )
 }

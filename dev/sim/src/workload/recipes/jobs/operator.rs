@@ -7,10 +7,10 @@ use pinfold_client::{Error, ErrorCode};
 use pinfold_recipes::{Cause, FunctionLimit, PurgeOptions, TaskId, TaskState};
 use tokio::time::sleep;
 
-use super::{Script, pick};
+use super::pick;
 use crate::Random;
 use crate::checks::recipes::functions::HOOK;
-use crate::checks::recipes::jobs::SCRAP;
+use crate::checks::recipes::jobs::{Removal, SCRAP};
 use crate::workload::recipes::{User, Waiting};
 
 /// The maximum number of tasks in a bulk repair.
@@ -22,11 +22,11 @@ pub(super) enum Repair {
     Replay,
 }
 
-pub(super) async fn run((mut user, mut random): (User, Random), script: Script) {
+pub(super) async fn run((mut user, mut random): (User, Random)) {
     // The run must not end while a call is in flight.
     let _operating = Waiting::begin(&user.recorder, "the operator's last call");
     while user.phase.is_busy() {
-        match act(&user, script, &mut random).await {
+        match act(&user, &mut random).await {
             // The queue does not exist yet.
             Err(error)
                 if error.is(ErrorCode::NoNode) && user.with_jobs(|it| it.finished()) == 0 => {}
@@ -52,28 +52,26 @@ fn new_limit(random: &mut Random) -> FunctionLimit {
     *random.pick(&[running, rate, running.max_starts(3, period), FunctionLimit::new()])
 }
 
-async fn act(user: &User, script: Script, random: &mut Random) -> Result<(), Error> {
+async fn act(user: &User, random: &mut Random) -> Result<(), Error> {
     let (queue, way) = (user.job_queue(), *random.pick(&[Repair::Retry, Repair::Replay]));
     let Some(recent) = user.pick_recent(random) else { return Ok(()) };
     match random.below(22) {
         0..=2 => queue.cancel(&recent, "").await.map(drop),
         3 => queue.cancel_workflow(&recent, "").await.map(drop),
-        4 | 5 => {
-            user.with_jobs(|jobs| jobs.allow_deletion(recent.as_str()));
-            queue.forget(&recent).await.map(drop)
-        }
+        4 | 5 => remove(user, Removal::Forget(recent.to_string()), queue.forget(&recent)).await,
         6 => {
             let states =
                 [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead];
-            let options = PurgeOptions::new().states([*random.pick(&states)]).names([SCRAP]);
-            queue.purge(&options).await.map(drop)
+            let state = *random.pick(&states);
+            let options = PurgeOptions::new().states([state]).names([SCRAP]);
+            remove(user, Removal::Purge(state), queue.purge(&options)).await
         }
         7 | 8 => {
             let causes = [Cause::Failed, Cause::Vanished, Cause::Deadline];
             let mut tasks = queue.dead_tasks(&causes[..3 * random.below(2) as usize]).await?;
             tasks.drain(..tasks.len().saturating_sub(MAX_BULK));
             tasks.sort_by_cached_key(|_| random.next_u64());
-            repair(user, script, way, tasks).await
+            repair(user, way, tasks).await
         }
         9 => queue.pause_function(HOOK).await,
         10 | 11 => queue.resume_function(HOOK).await,
@@ -82,38 +80,43 @@ async fn act(user: &User, script: Script, random: &mut Random) -> Result<(), Err
         _ => {
             let only_dependents = random.one_in(2);
             let task = pick(&user.with_jobs(|jobs| jobs.dead(only_dependents)), random);
-            repair(user, script, way, task.into_iter().collect()).await
+            repair(user, way, task.into_iter().collect()).await
         }
     }
 }
 
-/// Retries or replays `tasks`, and checks the outcome.
-pub(super) async fn repair(
+/// Runs a call that deletes tasks, during which the checks allow that.
+async fn remove<T>(
     user: &User,
-    script: Script,
-    way: Repair,
-    tasks: Vec<TaskId>,
+    removal: Removal,
+    call: impl Future<Output = Result<T, Error>>,
 ) -> Result<(), Error> {
-    let names = tasks.iter().map(TaskId::to_string).collect();
-    let (queue, call) = (user.job_queue(), user.with_jobs(|jobs| jobs.begin_repair(names)));
-    let mut renamed = Vec::new();
-    if way == Repair::Retry {
-        for task in &tasks {
-            // A distant client needs seconds for each large workflow, which could outlast the run.
-            if !user.phase.is_busy() {
-                return Ok(());
+    let number = user.with_jobs(|jobs| jobs.begin_removal(removal));
+    call.await?;
+    user.with_jobs(|jobs| jobs.finish_removal(number));
+    Ok(())
+}
+
+/// Replays `tasks` in one call or retries them one by one, and checks the outcome of each call.
+pub(super) async fn repair(user: &User, way: Repair, tasks: Vec<TaskId>) -> Result<(), Error> {
+    let queue = user.job_queue();
+    let calls = tasks.chunks(if way == Repair::Retry { 1 } else { MAX_BULK });
+    // A distant client needs seconds for each large workflow, which could outlast the run.
+    for tasks in calls.take_while(|_| user.phase.is_busy()) {
+        let names = tasks.iter().map(TaskId::to_string).collect();
+        let (call, mut renamed) = (user.with_jobs(|jobs| jobs.begin_repair(names)), Vec::new());
+        if way == Repair::Retry {
+            queue.retry(&tasks[0]).await?;
+        } else {
+            for (task, outcome) in tasks.iter().zip(queue.replay_many(tasks).await) {
+                match outcome {
+                    Ok(new) if new != *task => renamed.push(task.to_string()),
+                    Err(error) if !error.is(ErrorCode::NoNode) => return Err(error),
+                    _ => {}
+                }
             }
-            queue.retry(task).await?;
         }
-    } else {
-        for (task, outcome) in tasks.iter().zip(queue.replay_many(&tasks).await) {
-            match outcome {
-                Ok(new) if new != *task => renamed.push(task.to_string()),
-                Err(error) if !error.is(ErrorCode::NoNode) => return Err(error),
-                _ => {}
-            }
-        }
+        user.check(|checks| checks.recipes.jobs.finish_repair(call, &renamed));
     }
-    user.check(|checks| checks.recipes.jobs.finish_repair(call, &renamed, script.is_calm));
     Ok(())
 }

@@ -145,7 +145,7 @@ fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskO
         has_on_failure: random.one_in(5),
         shares_alert: random.one_in(3),
         handling,
-        is_slow: random.one_in(8),
+        is_slow: random.one_in(12),
         ..Call::default()
     };
     let pointers = (0..).map(|index| format!("/values/{index}"));

@@ -84,12 +84,14 @@ async fn deploy(
 /// Checks a task's payload, and returns its result after a while.
 async fn handle(
     user: &User,
-    task: &TaskId,
+    (task, token): (&TaskId, i64),
     call: &Call,
     random: &mut Random,
 ) -> Result<Bytes, Failure> {
-    user.check(|checks| checks.recipes.jobs.check_call(task.as_str(), call));
-    sleep(Duration::from_millis(random.below(if call.is_slow { 2_000 } else { 300 }))).await;
+    user.check(|checks| checks.recipes.jobs.check_call(task.as_str(), token, call));
+    // The longest handlers outlast a session timeout.
+    let longest_ms = if call.is_slow { *random.pick(&[1_000, 8_000]) } else { 300 };
+    sleep(Duration::from_millis(random.below(longest_ms))).await;
     match random.one_in(if call.handling == Handling::FailOften { 2 } else { 16 }) {
         true => Err("the handler failed".into()),
         false => Ok(format!("\"{task}\"").into()),
@@ -113,7 +115,7 @@ impl Application for Handlers {
 
     async fn handle(&self, task: &Assignment, random: &mut Random) -> HandlerOutcome {
         let (&Handlers { ref user, script }, call) = (self, Call::decode(&task.payload));
-        let outcome = handle(user, &task.task, &call, random).await;
+        let outcome = handle(user, (&task.task, task.token), &call, random).await;
         let mut outcome = outcome.map_or_else(failed, HandlerOutcome::Done);
         let mut output = None;
         if call.handling == Handling::FanOut {
@@ -127,7 +129,7 @@ impl Application for Handlers {
             // If the session has ended, the task simply finishes.
             drop(user.job_queue().cancel(&task.task, "").await);
             let way = *random.pick(&[Repair::Retry, Repair::Replay]);
-            drop(repair(user, script, way, vec![task.task.clone()]).await);
+            drop(repair(user, way, vec![task.task.clone()]).await);
         }
         if matches!(call.handling, Handling::Overrun | Handling::CancelAndContinue) {
             sleep(OVERRUN).await;
@@ -168,7 +170,8 @@ async fn claim_tasks(user: &User, random: &mut Random) -> Result<(), Error> {
         };
         let handler = Handler::of_claim(user.host.id, options.capacity);
         let running = RunningHandler::start(user, (claim.token(), &claim.task), handler);
-        let outcome = handle(user, &claim.task, &Call::decode(&claim.payload), random).await;
+        let outcome =
+            handle(user, (&claim.task, claim.token()), &Call::decode(&claim.payload), random).await;
         drop(running);
         let settled = match outcome {
             Ok(result) => claim.complete(result).await,

@@ -1,0 +1,78 @@
+//! Tracks the calls with which operators delete tasks, and the queue's list of discarded tasks.
+
+use std::collections::BTreeMap;
+
+use pinfold_recipes::TaskState;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{JobChecks, SCRAP, Stage, Task, needs_of};
+
+/// A call that deletes tasks.
+#[derive(Debug)]
+pub(crate) enum Removal {
+    Forget(String),
+    /// A purge of the tasks of [`SCRAP`] that are in this state.
+    Purge(TaskState),
+}
+
+#[derive(Default)]
+pub(super) struct Removals {
+    /// The calls in progress. A call that has failed stays, because it may still apply.
+    open_calls: BTreeMap<u64, Removal>,
+    calls: u64,
+    /// The first and the last task number of each range in the list of discarded tasks.
+    discarded: Vec<[u64; 2]>,
+}
+
+impl Removals {
+    /// Notes a new header of the znode that has the list of discarded tasks.
+    pub(super) fn on_discards(&mut self, head: &Value) {
+        self.discarded = Vec::deserialize(&head["discarded"]).unwrap_or_default();
+    }
+
+    /// Returns `true` if a call in progress may delete `task` in its current state.
+    pub(super) fn selects(&self, name: &str, task: &Task) -> bool {
+        self.open_calls.values().any(|removal| match removal {
+            Removal::Forget(named) => named == name && (task.is_failed() || task.result.is_some()),
+            Removal::Purge(state) => {
+                let stage = match state {
+                    TaskState::Waiting => Stage::Waiting,
+                    TaskState::Assigned => Stage::Assigned,
+                    TaskState::Done => Stage::Done,
+                    TaskState::Dead => Stage::Dead,
+                };
+                task.is_scrap()
+                    && if task.is_failed() { stage == Stage::Dead } else { stage == task.stage }
+            }
+        })
+    }
+
+    /// Returns `true` if a client was about to delete `task` without a result, but a retry or the
+    /// task's handler came first. The task then stays in the list of discarded tasks.
+    pub(super) fn was_nearly_discarded(&self, name: &str, task: &Task) -> bool {
+        let number = name.trim_start_matches("t-").parse().unwrap_or(0);
+        (task.retried_at > 0 || task.is_scrap())
+            && self.discarded.iter().any(|[first, last]| (*first..=*last).contains(&number))
+    }
+}
+
+impl Task {
+    fn is_scrap(&self) -> bool {
+        needs_of(&self.head).any(|need| need.strip_suffix("()") == Some(SCRAP))
+    }
+}
+
+impl JobChecks {
+    /// Notes that an operator is about to make a call, and returns its number.
+    pub(crate) fn begin_removal(&mut self, removal: Removal) -> u64 {
+        self.removals.calls += 1;
+        self.removals.open_calls.insert(self.removals.calls, removal);
+        self.removals.calls
+    }
+
+    /// Notes that the call with this number has succeeded.
+    pub(crate) fn finish_removal(&mut self, number: u64) {
+        self.removals.open_calls.remove(&number);
+    }
+}
