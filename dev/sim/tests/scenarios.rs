@@ -207,7 +207,7 @@ fn planted_retry_bugs_are_caught() {
         ("retry-ignores-key", "which has its key"),
         ("retry-ignores-overlap", "which has its schedule"),
         ("retry-drops-limit", "lost options"),
-        ("hide-cancelled-handlers", "while its cancelled handler was running"),
+        ("hide-cancelled-handlers", "beside a handler of its own job"),
         ("after-needs-result", "does not exist or has expired"),
         ("unordered-keys", "but left the calls"),
         ("skip-discards", "was assigned before its input"),
@@ -215,6 +215,13 @@ fn planted_retry_bugs_are_caught() {
     ] {
         assert_caught(JOBS, 200, name, expected);
     }
+}
+
+#[test]
+fn planted_bugs_that_free_a_job_too_early_or_a_key_too_late_are_caught() {
+    assert_caught(JOBS, 200, "cancel-deletes-assignment", "(cancelled, ");
+    assert_caught(JOBS, 200, "outage-ignores-successors", "(cut off, ");
+    assert_caught(JOBS, 200, "keep-spared-key", "still has the key");
 }
 
 #[test]

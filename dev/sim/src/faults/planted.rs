@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 72] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 75] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -379,6 +379,21 @@ impl Bug {
             "replay-renames",
             jobs("replay-renames"),
             "a replay gives a new ID in a queue with a workflow",
+        ),
+        (
+            "cancel-deletes-assignment",
+            jobs("cancel-deletes-assignment"),
+            "a cancellation deletes the assignment of an App's worker while its handler runs",
+        ),
+        (
+            "outage-ignores-successors",
+            jobs("outage-ignores-successors"),
+            "a cut-off worker continues a last attempt although another job can take its place",
+        ),
+        (
+            "keep-spared-key",
+            jobs("keep-spared-key"),
+            "retention keeps the key of a result that another task needs",
         ),
     ];
 
