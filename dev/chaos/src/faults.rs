@@ -5,7 +5,7 @@
 //! compare their state checksums with each other. A server that disagrees shuts down, which fails
 //! the scenario.
 
-mod injection;
+pub(crate) mod injection;
 mod locks;
 mod overload;
 

@@ -4,6 +4,7 @@ use anyhow::{Context, Result, bail};
 use pinfold_client::{Client, Options};
 use serde::Serialize;
 use std::fmt::Display;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xtask::build::server::ServerArgs;
@@ -41,6 +42,12 @@ impl ScenarioArgs {
         }
         Ok(())
     }
+}
+
+/// Parses the value of a `--seeds` option.
+pub(crate) fn parse_seeds(text: &str) -> Result<Range<u64>, &'static str> {
+    let parsed = text.split_once("..").and_then(|(a, b)| Some(a.parse().ok()?..b.parse().ok()?));
+    parsed.filter(|range| !range.is_empty()).ok_or("expected A..B with A < B")
 }
 
 /// Opens a session, waiting up to [`SERVING_TIMEOUT`] for a server to accept it.

@@ -6,6 +6,7 @@
 //! |---|---|---|---|
 //! | [`crash`] | 1 | kill -9 during pipelined writes | a model of each session's znodes |
 //! | [`faults`] | 3 to 9 | kills, pauses, partitions, bad disks | the history of all clients |
+//! | [`fleet`] | 3 | kills, freezes, cuts, deployments | a ledger that job handlers write |
 //! | [`lifecycle`] | 1 to 6 | operator actions and mistakes | the history of all clients |
 //! | [`outages`] | 1 | kills, pauses, data loss | programs that use every recipe |
 //! | [`recovery`] | 1 to 5 | backups, lost disks, restores | a ledger of acknowledged writes |
@@ -18,6 +19,7 @@ mod cluster;
 pub mod crash;
 pub mod ensemble;
 pub mod faults;
+pub mod fleet;
 mod harness;
 pub mod lifecycle;
 pub mod outages;

@@ -1,7 +1,7 @@
 //! The program behind `cargo x chaos`.
 
 use clap::Parser;
-use pinfold_chaos::{crash, ensemble, faults, lifecycle, outages, recovery, runbook};
+use pinfold_chaos::{crash, ensemble, faults, fleet, lifecycle, outages, recovery, runbook};
 use std::process::ExitCode;
 
 /// Runs real server processes under faults and checks what their clients observe
@@ -10,6 +10,7 @@ use std::process::ExitCode;
 enum Scenario {
     Crash(crash::Args),
     Faults(faults::Args),
+    Fleet(fleet::Args),
     Lifecycle(lifecycle::Args),
     Outages(outages::Args),
     Recovery(recovery::Args),
@@ -21,6 +22,7 @@ fn main() -> ExitCode {
     xtask::step::finish(match Scenario::parse() {
         Scenario::Crash(args) => crash::run(&args),
         Scenario::Faults(args) => faults::run(&args),
+        Scenario::Fleet(args) => fleet::run(&args),
         Scenario::Lifecycle(args) => lifecycle::run(&args),
         Scenario::Outages(args) => outages::run(&args),
         Scenario::Recovery(args) => recovery::run(&args),

@@ -9,6 +9,7 @@ mod operator;
 mod plan;
 
 use crate::cluster::Cluster;
+use crate::harness::parse_seeds;
 use crate::site::{self, Site};
 use anyhow::{Context, Result};
 use operator::Operator;
@@ -27,7 +28,7 @@ use xtask::build::server::ServerArgs;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Run the seeds from A up to, but not including, B; odd seeds set reconfigEnabled
-    #[arg(long, value_name = "A..B", default_value = "0..16", value_parser = parse_range)]
+    #[arg(long, value_name = "A..B", default_value = "0..16", value_parser = parse_seeds)]
     seeds: Range<u64>,
     /// Minimum number of steps in a sequence
     #[arg(long, default_value_t = 8)]
@@ -40,11 +41,6 @@ pub struct Args {
     folder: Option<PathBuf>,
     #[command(flatten)]
     server: ServerArgs,
-}
-
-fn parse_range(text: &str) -> Result<Range<u64>, &'static str> {
-    let parsed = text.split_once("..").and_then(|(a, b)| Some(a.parse().ok()?..b.parse().ok()?));
-    parsed.filter(|range| !range.is_empty()).ok_or("expected A..B with A < B")
 }
 
 /// Runs the selected sequences, or reports them as skipped if network namespaces are unavailable.

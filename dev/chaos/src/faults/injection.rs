@@ -1,4 +1,4 @@
-//! The faults that the `faults` scenario injects.
+//! The faults that the `faults` and `fleet` scenarios inject into servers.
 //!
 //! Each fault is repaired before the next one begins, so faults never add up to a lost quorum.
 
@@ -22,7 +22,7 @@ const BULK_WRITE_BYTES: usize = 900_000;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// Kill a random server with SIGKILL and restart it
     Kill,
     /// Kill the leader with SIGKILL and restart it
@@ -59,7 +59,7 @@ pub(super) enum Fault {
 
 impl Fault {
     /// Returns the fault's name in reports and its relative frequency.
-    pub(super) fn name_and_weight(self) -> (&'static str, usize) {
+    pub(crate) fn name_and_weight(self) -> (&'static str, usize) {
         match self {
             Fault::Kill => ("kill -9", 3),
             Fault::KillLeader => ("kill -9 of the leader", 3),
@@ -81,7 +81,7 @@ impl Fault {
     }
 
     /// Picks a random fault by weight from `faults`, or from all faults if `faults` is empty.
-    pub(super) fn choose(faults: &[Fault], random: &mut Rng) -> Fault {
+    pub(crate) fn choose(faults: &[Fault], random: &mut Rng) -> Fault {
         let faults = if faults.is_empty() { Fault::value_variants() } else { faults };
         let copies = |fault: &Fault| std::iter::repeat_n(*fault, fault.name_and_weight().1);
         let weighted: Vec<Fault> = faults.iter().flat_map(copies).collect();
@@ -89,7 +89,7 @@ impl Fault {
     }
 
     /// Injects the fault and repairs it again. Does not wait for the servers to recover.
-    pub(super) async fn inject(self, cluster: &mut Cluster, random: &mut Rng) -> Result<()> {
+    pub(crate) async fn inject(self, cluster: &mut Cluster, random: &mut Rng) -> Result<()> {
         let size = cluster.ids().count();
         let mut id = random.usize(cluster.ids());
         if matches!(

@@ -43,6 +43,13 @@ pub fn outages(language: &str) -> Result<Program> {
     tool(language, "pinfold-outages", "dev/chaos/programs/outages")
 }
 
+/// Builds the worker of `cargo x chaos fleet` for Python, Node or C.
+pub fn fleet(language: &str) -> Result<Program> {
+    let stem = workspace::root().join("dev/chaos/programs/fleet");
+    let binary = || bail!("the fleet scenario has no worker in Rust");
+    prepare(language, binary, |extension| Ok(stem.with_extension(extension)))
+}
+
 /// Builds a test program in the given language. For Rust, `binary` names the cargo target. For the
 /// other languages, `stem` is the path of the source file without its extension.
 fn tool(language: &str, binary: &str, stem: &str) -> Result<Program> {

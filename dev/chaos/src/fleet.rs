@@ -1,0 +1,165 @@
+//! `cargo x chaos fleet`: runs jobs on `pinfold work` while workers and servers fail.
+//!
+//! The `operator` submits, cancels, retries and purges a random mix of jobs. Meanwhile the three
+//! servers and one `worker` in each language suffer faults independently. The handlers and the
+//! harness append what they do to one `ledger`, and the `judge` reads nothing else.
+//!
+//! A seed determines the jobs and the faults, but not how the processes interleave. A seed that
+//! has failed can therefore pass, so keep its ledger.
+
+mod history;
+mod job;
+mod judge;
+mod ledger;
+mod operator;
+mod worker;
+
+use crate::cluster::{Cluster, Config};
+use crate::faults::injection::Fault;
+use crate::harness::parse_seeds;
+use anyhow::{Context, Result, ensure};
+use fastrand::Rng;
+use ledger::Ledger;
+use operator::Operator;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+use tokio::try_join;
+use worker::Worker;
+use xtask::build::languages::{self, Program};
+use xtask::build::server::ServerArgs;
+use xtask::scenario::Interrupted;
+use xtask::step;
+
+const LANGUAGES: [&str; 3] = ["python", "node", "c"];
+/// The short tick lets the workers negotiate a session timeout of a few seconds.
+const CONFIG: Config = Config { size: 3, settings: "tickTime=1000\n", is_faulty: true };
+const SERVER_FAULTS: [Fault; 5] =
+    [Fault::Kill, Fault::KillLeader, Fault::KillAll, Fault::PauseLeader, Fault::IsolateLeader];
+
+/// Run jobs on `pinfold work` in Python, Node and C while workers and servers fail
+///
+/// Workers and servers are killed, frozen, cut off and redeployed while an operator cancels,
+/// retries, pauses and purges jobs. No handlers may overlap against a job's options, no finished
+/// work may be repeated without a cause, and no job may be lost. If a seed fails, prints the lines
+/// of the handlers' ledger that prove it, keeps all logs, and exits with status 1.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Run the seeds from A up to, but not including, B
+    #[arg(long, value_name = "A..B", default_value = "0..20", value_parser = parse_seeds)]
+    seeds: Range<u64>,
+    /// Submit jobs and inject faults for this many seconds in each seed
+    #[arg(long, default_value_t = 25)]
+    seconds: u64,
+    /// Keep the ledgers, data and logs in this new directory [default: a temporary directory]
+    #[arg(long)]
+    folder: Option<PathBuf>,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+/// Runs the selected seeds, one after another. Fails if any of them breaks a promise.
+pub fn run(args: &Args) -> Result<()> {
+    let programs: Vec<Program> =
+        LANGUAGES.into_iter().map(languages::fleet).collect::<Result<_>>()?;
+    let (pinfold, seconds) = (args.server.program()?, args.seconds);
+    let mut failures = Vec::new();
+    for seed in args.seeds.clone() {
+        let (name, started) = (format!("seed-{seed}"), Instant::now());
+        let folder = args.folder.as_ref().map(|folder| folder.join(&name));
+        let result = xtask::scenario::run(folder.as_deref(), async |dir| {
+            run_seed(&pinfold, &programs, dir, seed, Duration::from_secs(seconds)).await
+        });
+        ensure!(!result.as_ref().is_err_and(|error| error.is::<Interrupted>()), Interrupted);
+        let next = seed + 1;
+        let repeat = format!("cargo x chaos fleet --seeds {seed}..{next} --seconds {seconds}");
+        let name = format!("{name} ({} s)", started.elapsed().as_secs());
+        step::record_result(
+            &name,
+            result.context(format!("repeat with `{repeat}`")),
+            &mut failures,
+        );
+    }
+    step::fail_if_any(&failures)
+}
+
+async fn run_seed(
+    pinfold: &Path,
+    programs: &[Program],
+    dir: &Path,
+    seed: u64,
+    duration: Duration,
+) -> Result<()> {
+    let mut random = Rng::with_seed(seed);
+    let mut cluster = Cluster::on_loopback(pinfold, dir, CONFIG).await?;
+    let ledger = Ledger::create(&dir.join("ledger"))?;
+    let mut start = |index| Worker::start(&programs[index], &cluster, dir, &ledger, random.fork());
+    let (mut python, mut node, mut c) = (start(0)?, start(1)?, start(2)?);
+    let mut operator = Operator::connect(&cluster, &ledger, random.fork()).await?;
+    operator.wait_for_workers(&LANGUAGES).await?;
+
+    let end = Instant::now() + duration;
+    try_join!(
+        operator.work_until(end),
+        break_servers_until(end, &mut cluster, &ledger, &mut random),
+        python.suffer_until(end),
+        node.suffer_until(end),
+        c.suffer_until(end),
+    )?;
+
+    // The handlers skip their remaining ticks once this file exists.
+    std::fs::write(dir.join("finish"), "")?;
+    tokio::select! {
+        finished = operator.finish() => finished?,
+        Err(error) = async { try_join!(python.watch(), node.watch(), c.watch()) } => Err(error)?,
+    }
+    try_join!(python.finish(), node.finish(), c.finish())?;
+    cluster.check()?;
+
+    let history = ledger.read()?;
+    println!("{history}");
+    let violations: Vec<String> =
+        judge::judge(&history).iter().map(|it| it.show(&history)).collect();
+    ensure!(violations.is_empty(), "{} violations\n{}", violations.len(), violations.join("\n"));
+    Ok(())
+}
+
+/// Injects one fault after another into the servers. All of them serve when this returns.
+async fn break_servers_until(
+    end: Instant,
+    cluster: &mut Cluster,
+    ledger: &Ledger,
+    random: &mut Rng,
+) -> Result<()> {
+    loop {
+        let next = Instant::now() + Duration::from_millis(random.u64(5_000..25_000));
+        if next > end {
+            return Ok(());
+        }
+        tokio::time::sleep_until(next.into()).await;
+        match random.u8(..6) {
+            0 => {
+                ledger.write("note servers: outage")?;
+                cluster.ids().try_for_each(|id| cluster.kill(id))?;
+                sleep(Duration::from_secs(4)).await;
+                cluster.ids().try_for_each(|id| cluster.start(id))?;
+            }
+            1 => {
+                ledger.write("note servers: rolling restart")?;
+                for id in cluster.ids() {
+                    cluster.stop([id]);
+                    cluster.start(id)?;
+                    cluster.wait_serving([id]).await?;
+                }
+            }
+            _ => {
+                let fault = Fault::choose(&SERVER_FAULTS, random);
+                ledger.write(&format!("note servers: {}", fault.name_and_weight().0))?;
+                fault.inject(cluster, random).await?;
+            }
+        }
+        cluster.wait_serving(cluster.ids()).await?;
+        ledger.write("note servers: serving")?;
+    }
+}

@@ -1,0 +1,130 @@
+use super::{History, LINES_TO_REPORT, judge};
+
+/// Parses a ledger whose lines are separated by semicolons.
+fn parse(ledger: &str) -> History {
+    let mut history = History::default();
+    let lines = ledger.split(';').map(str::trim).filter(|line| !line.is_empty());
+    lines.for_each(|line| history.push(line).unwrap());
+    history
+}
+
+#[track_caller]
+fn assert_accepted(ledger: &str) {
+    let violations = judge(&parse(ledger));
+    assert!(violations.is_empty(), "{violations:?}");
+}
+
+#[track_caller]
+fn assert_rejected(ledger: &str, summary: &str) {
+    let violations = judge(&parse(ledger));
+    assert!(violations.iter().any(|it| it.summary.contains(summary)), "{violations:?}");
+}
+
+#[test]
+fn killed_handler_runs_until_its_last_line() {
+    assert_accepted("start a/1 j 1 1 3; tick a/1 j 1; start b/1 j 2 2 3");
+    assert_rejected("start a/1 j 1 1 3; start b/1 j 2 2 3; tick a/1 j 1", "beside its run");
+}
+
+#[test]
+fn only_a_retry_may_overlap_a_cut_off_last_attempt() {
+    let ledger =
+        |first, events| format!("start a/1 j 1 {first}; {events}; start b/1 j 2 1 3; tick a/1 j 1");
+    assert_accepted(&ledger("3 3", "lapse a 1; call retry j; reply yes"));
+    for (first, events) in [
+        ("2 3", "lapse a 1; call retry j; reply yes"),
+        ("3 3", "lapse b 1; call retry j; reply yes"),
+        ("3 3", "lapse a 1; call retry j; reply no"),
+    ] {
+        assert_rejected(&ledger(first, events), "beside its run");
+    }
+}
+
+#[test]
+fn group_is_full_even_after_an_outage() {
+    let ledger = |terms| {
+        format!("start a/1 j 1 1 1 {terms}; lapse a 1; start b/1 k 2 1 1 {terms}; tick a/1 j 1")
+    };
+    assert_accepted(&ledger("limit=2"));
+    assert_rejected(&ledger("key=1"), "key is full");
+}
+
+/// Returns a ledger in which `j` is done, its process lives on, and `j` starts again.
+fn repeat(terms: &str, ticks: usize, events: &str, attempt: u32) -> String {
+    let ticks = "tick a/1 k 2;".repeat(ticks);
+    format!(
+        "start a/1 j 1 1 3 {terms}; start a/1 k 2 1 3; end a/1 j 1 done; {ticks} {events};
+         start b/1 j 3 {attempt} 3 {terms}"
+    )
+}
+
+#[test]
+fn repeat_needs_a_fault_of_its_own_worker_or_a_cancellation() {
+    let ledger = |events| repeat("", LINES_TO_REPORT, events, 1);
+    for events in ["kill a", "freeze a; thaw a", "stop a; exit a 75", "call cancel j; reply yes"] {
+        assert_accepted(&ledger(events));
+    }
+    for events in ["kill b", "stop a; exit a 0", "call cancel k; reply yes", "call retry j"] {
+        assert_rejected(&ledger(events), "starts again");
+    }
+    assert_rejected(&format!("freeze a; thaw a; {}", ledger("")), "starts again");
+}
+
+#[test]
+fn lapse_counts_from_the_line_that_it_names() {
+    let ledger = repeat("", LINES_TO_REPORT, "", 1);
+    assert_accepted(&format!("{ledger}; lapse a 3"));
+    assert_rejected(&format!("{ledger}; lapse a {}", parse(&ledger).lines.len()), "starts again");
+}
+
+#[test]
+fn result_may_be_lost_with_its_process_or_to_a_time_limit() {
+    assert_accepted(&repeat("", LINES_TO_REPORT - 1, "", 1));
+    assert_accepted(&repeat("time-limit", LINES_TO_REPORT, "", 2));
+    assert_rejected(&repeat("time-limit", LINES_TO_REPORT, "", 1), "starts again");
+}
+
+#[test]
+fn single_attempt_starts_again_only_after_a_retry_or_a_deployment() {
+    let ledger = |events| format!("start a/1 j 1 1 1; {events}; start b/1 j 2 1 1");
+    assert_accepted(&ledger("stop a"));
+    assert_accepted(&ledger("call retry j; reply unknown"));
+    assert_rejected(&ledger("kill a"), "has one attempt");
+    assert_rejected(&format!("{}; start b/1 j 3 1 1", ledger("call retry j")), "has one attempt");
+}
+
+#[test]
+fn outcome_agrees_with_the_runs_and_calls() {
+    assert_accepted("submitted j; call purge j; reply yes; outcome j missing");
+    assert_accepted("submitted j; call cancel j; reply unknown; outcome j failed");
+    for (events, summary) in [
+        ("call purge j; reply no; outcome j missing", "is lost"),
+        ("outcome j unfinished", "never ends"),
+        ("outcome j done", "no handler"),
+        ("outcome j cancelled", "without a call"),
+        ("call cancel j; reply yes; outcome j failed", "outlasts"),
+        ("call cancel j; reply yes; call retry j; reply yes; outcome j cancelled", "stays"),
+    ] {
+        assert_rejected(&format!("submitted j; {events}"), summary);
+    }
+}
+
+#[test]
+fn on_failure_runs_after_the_handler() {
+    let start = "start a/1 j 1 1 1 on-failure";
+    assert_accepted(&format!("{start}; tick a/1 j 1; alert b/1 j; outcome j failed"));
+    assert_accepted(&format!("{start}; lapse a 1; alert b/1 j; tick a/1 j 1"));
+    assert_rejected(&format!("{start}; alert b/1 j; tick a/1 j 1"), "beside it");
+    assert_rejected(&format!("{start}; outcome j failed"), "never runs");
+}
+
+#[test]
+fn violation_shows_only_its_own_lines() {
+    let history = parse(
+        "start a/1 j 1 1 3; call cancel k; reply yes; call cancel j; reply yes; freeze a; kill c;
+         start b/1 j 2 2 3; tick a/1 j 1; tick a/1 j 1",
+    );
+    let shown = judge(&history)[0].show(&history);
+    let numbers = shown.lines().skip(1).filter_map(|line| line.split_whitespace().next());
+    assert_eq!(numbers.collect::<Vec<_>>(), ["1", "4", "5", "6", "8", "10"]);
+}
