@@ -109,6 +109,9 @@ const CROSS_LANGUAGE_LANE: &[Part] = &[
     Part::new("outages", "Use every recipe in every language while the server goes down")
         .runs("chaos outages")
         .options("--rounds 6", ""),
+    Part::new("fleet", "Run jobs in Python, Node and C while workers and servers fail")
+        .runs("chaos fleet")
+        .options("--seeds 0..2 --seconds 20", "--seeds 0..20"),
     Part::new("bench", "Check that every benchmark produces a result").runs("bench --quick"),
 ];
 
