@@ -102,8 +102,7 @@ impl<'a> AppWorkerBuilder<'a> {
         let names = only.as_ref().unwrap_or(&app.tasks).iter().map(String::as_str);
         let mut options = WorkerOptions::new(id, capacity).with_functions(names);
         options.abilities.extend_from_slice(&app.abilities);
-        let worker = Arc::new(Worker::start(client, &app.root, options).await?);
-        worker.host().outlast_outages();
+        let worker = Arc::new(Worker::register(client, &app.root, options, true).await?);
         if stragglers == Stragglers::Killed {
             worker.host().isolate_suspects();
         }

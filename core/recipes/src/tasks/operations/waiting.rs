@@ -93,8 +93,8 @@ impl Waiters {
         }
     }
 
-    /// Follows a task from znode to znode. Returns its pending dead letter once it is cancelled, and
-    /// `NO_NODE` once it does not exist.
+    /// Follows a task from znode to znode. Returns its pending dead letter once it is cancelled,
+    /// and `NO_NODE` once it does not exist.
     ///
     /// A task can disappear without an event for its result. The queue may be deleted, or the
     /// result may be created and deleted while the client is disconnected. In both cases, the watch

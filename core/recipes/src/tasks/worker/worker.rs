@@ -16,6 +16,7 @@ use crate::base::events::EventQueue;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::identity::resolve_id;
 use crate::tasks::operations::settlement::Failure;
+use crate::tasks::record::WorkerHead;
 use crate::tasks::worker::assignment::{TaskRef, WorkerEvent, WorkerOptions};
 use crate::tasks::worker::details::AttemptDetails;
 use crate::tasks::worker::held_tasks::HeldTasks;
@@ -62,10 +63,22 @@ impl Worker {
         root: &str,
         options: WorkerOptions,
     ) -> Result<Worker, Error> {
+        Worker::register(client, root, options, false).await
+    }
+
+    /// Starts a worker like [`Worker::start`]. If it `is_for_app`, it
+    /// [outlasts outages](HostHandle::outlast_outages), which even its first registration shows.
+    pub(crate) async fn register(
+        client: &Client,
+        root: &str,
+        options: WorkerOptions,
+        is_for_app: bool,
+    ) -> Result<Worker, Error> {
         let options = WorkerOptions { id: resolve_id(client, &options.id)?, ..options };
         let (layout, id) = (Layout::new(root), options.id.clone());
         let client = &client.living();
-        let registered = register(client, &layout, &options).await?;
+        let head = WorkerHead { marks: is_for_app, ..options.head(options.capacity) };
+        let registered = register(client, &layout, &id, &head).await?;
         let events = Arc::new(EventQueue::new());
         let held_tasks =
             Arc::new(HeldTasks::new(options.capacity, Prefetch::new(client.options())));
@@ -91,8 +104,11 @@ impl Worker {
             published: published_tx,
             owns_pause_marker: AtomicBool::new(false),
         };
-        let task = Some(worker_loop.spawn(registered, stopped));
         let host = Arc::new(HostHandle { layout, id, events, held_tasks, settlements, current });
+        if is_for_app {
+            host.outlast_outages();
+        }
+        let task = Some(worker_loop.spawn(registered, stopped));
         Ok(Worker { host, demand, published, stop, task })
     }
 

@@ -34,7 +34,7 @@ use crate::base::session::{
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
-use crate::tasks::record::{Cause, TaskHead, TaskId};
+use crate::tasks::record::{Cause, TaskHead, TaskId, WorkerHead};
 use crate::tasks::worker::assignment::{WorkerEvent, WorkerOptions};
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::pause_marker;
@@ -53,24 +53,27 @@ const MAX_RETURNS_IN_FLIGHT: usize = 128;
 pub(crate) async fn register(
     client: &Client,
     layout: &Layout,
-    options: &WorkerOptions,
+    id: &str,
+    head: &WorkerHead,
 ) -> Result<Registration, Error> {
-    retry_until_room("register the worker", || try_register(client, layout, options)).await
+    retry_until_room("register the worker", || try_register(client, layout, id, head)).await
 }
 
 async fn try_register(
     client: &Client,
     layout: &Layout,
-    options: &WorkerOptions,
+    id: &str,
+    head: &WorkerHead,
 ) -> Result<Registration, Error> {
-    let pause_marker = layout.paused_worker(&options.id);
+    let pause_marker = layout.paused_worker(id);
     let marker = retry_on_disconnect(client, || async {
         layout.prepare(client).await?;
-        layout.prepare_assignments(client, &options.id).await?;
+        layout.prepare_assignments(client, id).await?;
         client.exists(&pause_marker).await
     });
-    let head = options.head(if marker.await?.is_some() { 0 } else { options.capacity });
-    Registration::register(client, &layout.worker(&options.id), &head, b"").await
+    let capacity = if marker.await?.is_some() { 0 } else { head.capacity };
+    let head = WorkerHead { capacity, ..head.clone() };
+    Registration::register(client, &layout.worker(id), &head, b"").await
 }
 
 pub(crate) struct WorkerLoop {
@@ -250,16 +253,16 @@ impl WorkerLoop {
         let (is_paused, old_client) = (*self.owns_pause_marker.get_mut(), self.client.clone());
         let accepts = self.published.borrow().accepts_tasks() && !is_paused;
         let capacity = if accepts { *self.held_tasks.usable.borrow() } else { 0 };
-        let options = WorkerOptions { capacity, ..self.options.clone() };
+        let (id, head) = (&self.options.id, self.head(capacity));
         let mut backoff = Backoff::with_max_delay(Duration::from_millis(100));
         loop {
             let attempt = async {
                 wait_for_connection(&self.client).await?;
                 old.remove().await?;
-                let registration = register(&self.client, &self.layout, &options).await?;
+                let registration = register(&self.client, &self.layout, id, &head).await?;
                 // The name was free, so the old session has ended and has taken its marker along.
                 if is_paused && self.client != old_client {
-                    let path = self.layout.paused_worker(&options.id);
+                    let path = self.layout.paused_worker(id);
                     pause_marker::restore(&self.client, &path).await?;
                 }
                 Ok(registration)

@@ -58,9 +58,7 @@ impl Stage {
         let worker_client = connect_with_long_session(&fixture.hosts).await;
         let worker = builder.start(&worker_client).await.unwrap();
         let queue = TaskQueue::new(client.clone(), &root);
-        let stage = Stage { fixture, client, root, queue, _master: master, worker_client, worker };
-        stage.wait_for_registration("marks").await;
-        stage
+        Stage { fixture, client, root, queue, _master: master, worker_client, worker }
     }
 
     async fn wait_for_registration(&self, field: &str) {

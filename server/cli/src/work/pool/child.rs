@@ -248,8 +248,10 @@ impl Slot {
 
     /// Returns `true` if the master still counts the task. A cancelled one keeps its assignment.
     pub(super) fn is_assigned(&self) -> bool {
-        let is_lost = |ending: &Ending| matches!(ending, Ending::Revoked(cause, _) if *cause != Cause::Cancelled);
-        !self.stop().is_some_and(|stop| is_lost(&stop.ending))
+        match self.stop() {
+            Some(Stop { ending: Ending::Revoked(cause, _), .. }) => *cause == Cause::Cancelled,
+            _ => true,
+        }
     }
 
     pub(super) fn stop(&self) -> Option<&Stop> {

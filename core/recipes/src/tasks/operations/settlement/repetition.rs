@@ -90,7 +90,7 @@ impl HeldTask {
     async fn settle_again(&self, client: &Client, settlement: &Settlement) -> Result<(), Error> {
         let mut state = self.shared.state.lock().await;
         state.deletes_first = true;
-        // `mark_ended` changes the assignment's version, so only the czxid identifies it for certain.
+        // `mark_ended` changes the version, so only the czxid identifies the assignment.
         match self.read_claim_status(client, settlement, &mut state).await? {
             ClaimStatus::Held => {}
             ClaimStatus::Cancelled(marked) => {

@@ -84,7 +84,7 @@ impl WorkerLoop {
         registration.write(encode(&self.head(capacity), b"")).await
     }
 
-    fn head(&self, capacity: u32) -> WorkerHead {
+    pub(super) fn head(&self, capacity: u32) -> WorkerHead {
         WorkerHead {
             prefetch: self.held_tasks.read(TaskTable::prefetch_depth),
             lingering: self.held_tasks.lingering_keys(),

@@ -32,8 +32,8 @@ fn outage_settlement(head: &TaskHead) -> Option<Settlement> {
     if head.options.max != Some(1) {
         return Some(Settlement::Returned);
     }
-    let reason = "stopped during an outage because of max_running, skip_overlap or its key, and not \
-                  started again because max_attempts is 1";
+    let reason = "stopped during an outage because of max_running, skip_overlap or its key, and \
+                  not started again because max_attempts is 1";
     let failure = AttemptFailure::new(Cause::Vanished, reason.to_owned(), DEFAULT_MAX_ATTEMPTS);
     Some(Settlement::Failed(failure))
 }
