@@ -70,7 +70,7 @@ pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Err
 pub(crate) async fn exists(client: &Client, layout: &Layout, task: &TaskId) -> Result<bool, Error> {
     let reads = [layout.task(task), layout.result(task)].map(|path| client.exists(&path));
     let is_found = try_join_all(reads).await?.iter().any(Option::is_some);
-    Ok(is_found || locate(client, layout, task).await?.is_some())
+    Ok(is_found || locate(client, layout, task).await?.is_some_and(|it| !it.is_deleted(task)))
 }
 
 /// Returns `INVALID_ARGUMENT` if an input of the new tasks is found to be missing.

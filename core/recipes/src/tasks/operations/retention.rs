@@ -91,8 +91,8 @@ impl RetentionSweep {
         ops.push(MultiOp::Delete { path: path.to_owned(), version: stat.version });
         let (head, _) = decode::<RecordHead>(&data).unwrap_or_default();
         ops.extend(self.receipt_deletion(&head).await?);
-        let key = self.own_key(task, &head).await?;
-        ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+        let (key_ops, key) = self.key_release(task, &head).await?;
+        ops.extend(key_ops);
         Ok(Some((ops, key)))
     }
 

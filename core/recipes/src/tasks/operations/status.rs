@@ -30,6 +30,7 @@ use crate::tasks::model::waiting::{
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::controls::read_control;
 use crate::tasks::operations::locate::locate;
+use crate::tasks::operations::marked::followed;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskId, worker_head};
@@ -145,6 +146,14 @@ impl StateReader {
         task: &FoundTask,
     ) -> Result<(Standing, Option<WaitReason>), Error> {
         let standing = self.standing(task).await?;
+        let read = || followed(&self.client, &self.layout, task.head.scheduling.follows);
+        if let Standing::Due { .. } = standing
+            && let Some(other) = retry_on_disconnect(&self.client, read).await?
+        {
+            let reason =
+                format!("the task waits for the handler of {}, which had its key", other.task);
+            return Ok((standing, Some(WaitReason::expected(reason))));
+        }
         let (workforce, restrictions) = match standing {
             Standing::Due { .. } => {
                 let workforce = self.workforce().await?;

@@ -230,11 +230,21 @@ async fn next_job_of_a_key_is_created_at_once_and_starts_after_the_handler() {
     assert_ne!(second, running.task);
     assert!(!stage.queue.retry(&running.task).await.unwrap());
     assert!(stage.queue.cancel(&second, "").await.unwrap());
+
+    // The key waits for that handler, whatever happens to its later jobs.
     let third = stage.submit(keyed()).await;
-    assert_eq!(stage.submit(keyed().replace(true)).await, third);
+    assert!(stage.queue.cancel(&third, "").await.unwrap());
+    assert!(!stage.queue.retry(&second).await.unwrap());
+    assert!(stage.queue.forget(&third).await.unwrap());
+    stage.submit(keyed()).await;
+    assert_eq!(stage.queue.purge(&PurgeOptions::new()).await.unwrap(), 1);
+    let last = stage.submit(keyed()).await;
+    assert_eq!(stage.submit(keyed().replace(true)).await, last);
+    let status = stage.queue.status(&last).await.unwrap().unwrap();
+    assert!(status.waits_for.contains(running.task.as_str()), "{status:?}");
     stage.expect_no_start().await;
     stage.host().free_slot(&running);
-    assert_eq!(stage.next_start().await.task, third);
+    assert_eq!(stage.next_start().await.task, last);
 }
 
 #[tokio::test]
@@ -263,9 +273,14 @@ async fn forgotten_job_frees_its_key_and_still_submits_on_failure() {
     let running = stage.cancelled(job().key("k").on_failure("alert")).await;
     assert!(stage.queue.forget(&running.task).await.unwrap());
     assert!(!stage.queue.forget(&running.task).await.unwrap());
-    assert_ne!(stage.run(job().key("k")).await.task, running.task);
+    let dependent = stage.queue.submit_with("0".into(), job().after([&running.task])).await;
+    assert_eq!(dependent.unwrap_err().kind(), ErrorKind::InvalidArgument);
+    assert_ne!(stage.submit(job().key("k")).await, running.task);
+    stage.expect_no_start().await;
     stage.host().free_slot(&running);
-    assert_eq!(stage.next_start().await.name, "alert");
+    let mut started = [stage.next_start().await.name, stage.next_start().await.name];
+    started.sort();
+    assert_eq!(started, ["alert", "job"]);
     assert_eq!((stage.names("dead").await.len(), stage.names("keys").await.len()), (0, 1));
 }
 

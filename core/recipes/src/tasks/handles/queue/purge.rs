@@ -26,11 +26,12 @@ use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::discards::DiscardLog;
-use crate::tasks::operations::marked::{MarkedTask, is_refusal, may_mark};
+use crate::tasks::operations::marked::{MarkedTask, is_refusal, may_mark, release_key_ops};
 use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::retention::{Deletion, is_conflict};
 use crate::tasks::operations::status::{Place, StateReader};
 use crate::tasks::operations::submission::{GuardedKey, Key};
+use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::{Mark, Sequel};
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{TaskHead, TaskId};
@@ -134,6 +135,7 @@ struct PurgedHead {
     /// The needs of an unfinished task, which include its name.
     needs: Needs,
     progress: bool,
+    follows: Option<CompactId>,
     /// The task in a dead letter.
     task: Option<Box<PurgedHead>>,
 }
@@ -295,7 +297,7 @@ impl Purge<'_> {
         // Guarding a key is a write, which a dry run must not make.
         let key = if self.options.is_dry_run || marked.is_some() { "" } else { &head.key };
         let key = Key::guard_own((client, layout), key, task, &head.id).await?;
-        ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+        ops.extend(release_key_ops((client, layout), &key, head.follows).await?);
         Ok(Some((ops, key)))
     }
 

@@ -13,6 +13,7 @@ use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::RecordKind;
+use crate::tasks::operations::marked::release_key_ops;
 use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::operations::submission::{GuardedKey, Key};
@@ -43,6 +44,7 @@ pub(crate) struct RecordHead {
     id: String,
     key: String,
     submitted: i64,
+    follows: Option<CompactId>,
     /// The retention that the task has set for its result. See `TaskHead::keep`.
     pub(crate) keep: u64,
     /// The task in a dead letter.
@@ -123,13 +125,16 @@ impl RetentionSweep {
         }
     }
 
-    /// Returns the task's idempotence key, if it has one that still refers to this task.
-    pub(super) async fn own_key(
+    /// Returns the operations that free the task's idempotence key, if it still refers to the task.
+    pub(super) async fn key_release(
         &self,
         task: &TaskId,
         record: &RecordHead,
-    ) -> Result<Option<GuardedKey>, Error> {
-        Key::guard_own((&self.client, &self.layout), record.key(), task, &record.id).await
+    ) -> Result<Deletion, Error> {
+        let queue = (&self.client, &self.layout);
+        let key = Key::guard_own(queue, record.key(), task, &record.id).await?;
+        let follows = record.task.as_ref().and_then(|task| task.follows);
+        Ok((release_key_ops(queue, &key, follows).await?, key))
     }
 
     /// Returns the operation that deletes the receipt of a dead letter. A result keeps its receipt.
@@ -220,14 +225,14 @@ impl RetentionSweep {
     async fn delete_key(&self, record: &Record, kind: RecordKind) -> Result<(), Error> {
         let (task, mut backoff) = (record.task.expand(), Backoff::new());
         while let Some(head) = &record.head
-            && let key @ Some(_) = self.own_key(&task, head).await?
+            && let (key_ops, key @ Some(_)) = self.key_release(&task, head).await?
         {
             // A task that has been retried in the meantime keeps its key.
             let path = kind.path(&self.layout, &task);
             let mut ops = Vec::from_iter(self.check.clone());
             let record_at = ops.len();
             ops.push(MultiOp::Check { path, version: record.stat.version });
-            ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+            ops.extend(key_ops);
             let len = ops.len();
             match self.client.multi(ops).await {
                 Ok(_) => key.into_iter().for_each(GuardedKey::applied),
@@ -251,8 +256,8 @@ impl RetentionSweep {
         let mut ops = vec![MultiOp::delete(kind.path(&self.layout, &task), record.stat.version)];
         let Some(head) = &record.head else { return Ok((ops, None)) };
         ops.extend(self.receipt_deletion(head).await?);
-        let key = self.own_key(&task, head).await?;
-        ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+        let (key_ops, key) = self.key_release(&task, head).await?;
+        ops.extend(key_ops);
         Ok((ops, key))
     }
 

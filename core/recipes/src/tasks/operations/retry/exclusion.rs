@@ -15,6 +15,7 @@ use crate::tasks::model::schedule::definition::Overlap;
 use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::dead_letter::DeadTask;
 use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::marked::followed;
 use crate::tasks::operations::overlap::{LatestTasks, schedule_of};
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
@@ -103,10 +104,18 @@ impl<'a> Exclusion<'a> {
                 return Ok(Ok(Claim { ops, key: None }));
             };
             if let Some(holder) = holder.filter(|holder| *holder != letter.task)
-                && let Some(Location::Waiting(..) | Location::Assigned { .. }) =
-                    locate(client, layout, &holder).await?
+                && let Some(found) = locate(client, layout, &holder).await?
             {
-                return Ok(Err(holder));
+                if matches!(found, Location::Waiting(..) | Location::Assigned { .. }) {
+                    return Ok(Err(holder));
+                }
+                // The holder may have been cancelled while it still followed another task.
+                let follows = found.decode(holder).head.scheduling.follows;
+                if let Some(marked) = followed(client, layout, follows).await?
+                    && marked.task != letter.task
+                {
+                    return Ok(Err(marked.task));
+                }
             }
             if let Some(key) = key.guard(client).await? {
                 return Ok(Ok(Claim { ops: key.transfer_ops(id, &letter.task), key: Some(key) }));

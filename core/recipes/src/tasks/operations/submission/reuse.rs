@@ -107,7 +107,12 @@ impl Duplicate<'_> {
         if policy == KeyPolicy::default() {
             let is_free = !is_planted(client, Failpoint::TrustDanglingKey)
                 && is_gone(client, layout, task).await?;
-            return Ok(if is_free { Plan::TakeOver { follows: None } } else { Plan::Keep });
+            // The handler of a deleted task may still be running.
+            return Ok(if is_free {
+                Plan::TakeOver { follows: CompactId::of(task) }
+            } else {
+                Plan::Keep
+            });
         }
         let Some(found) = locate(client, layout, task).await? else {
             return Ok(Plan::TakeOver { follows: None });
@@ -125,7 +130,7 @@ impl Duplicate<'_> {
         Ok(match decision {
             KeyDecision::Keep => Plan::Keep,
             KeyDecision::Replace => Plan::Replace(replacement.unwrap_or_default()),
-            KeyDecision::TakeOver if policy.until != KeyUntil::Finished => {
+            KeyDecision::TakeOver if policy.until == KeyUntil::Started => {
                 Plan::TakeOver { follows: None }
             }
             KeyDecision::TakeOver if sequel.is_some() => {
