@@ -92,7 +92,8 @@
 //! `on_failure` and retention. Operators cancel, retry, replay, forget and purge them while the
 //! masters keep resigning. `checks/recipes/jobs` checks that each task receives the right values,
 //! that no repair repeats finished work, that a key ends with its task's retention, and that no
-//! task is stuck. `checks/recipes/limits` checks that no key exceeds its `max_running` or `max_starts`.
+//! task is stuck. `checks/recipes/limits` checks that no key exceeds its `max_running` or
+//! `max_starts`.
 //!
 //! In both [`Scenario::Workers`] and [`Scenario::Jobs`], most workers are those of an App, with or
 //! without a supervisor, and their handlers need time to stop. `checks/recipes/handlers` compares

@@ -5,8 +5,8 @@
 //! - In any interval of the period, the log records at most `max_starts` starts.
 //!
 //! An assignment may already be in flight when a setting changes. A setting therefore binds the
-//! tasks that have entered the queue since. It binds all other tasks [`IN_FLIGHT_MS`] after the same
-//! session has assigned such a task of any function, which proves that it has seen the change.
+//! tasks that have entered the queue since. It binds all other tasks [`IN_FLIGHT_MS`] after the
+//! same session has assigned such a task of any function, which proves that it has seen the change.
 
 use std::collections::BTreeMap;
 

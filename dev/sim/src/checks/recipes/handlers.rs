@@ -7,13 +7,12 @@
 //!
 //! A handler counts until it has returned or has been killed, with these documented exceptions:
 //!
-//! | Event | Handlers | They still count for |
-//! |---|---|---|
-//! | The session ends | Those that no supervisor kills | Nothing |
-//! | The session ends | A last attempt that continues | All but an operator's retry, `on_failure` and a later limit of the function |
-//! | The time limit passes | Those that no supervisor kills | Their limit key, if the worker can report them |
-//! | A cancellation | Those of plain workers and claims | Their limit key and their job, if the worker can report them |
-//! | A purge | Those of plain workers and claims | Their limit key, if the worker can report them |
+//! - When its session ends, a handler that no supervisor kills stops counting. A last attempt that
+//!   continues counts for all but an operator's retry, `on_failure` and a later function limit.
+//! - After its time limit, a handler that no supervisor kills counts only for its limit key, and
+//!   only if the worker can report it.
+//! - That also holds after a purge for the handler of a plain worker or a claim. After a
+//!   cancellation, such a handler counts for its job too.
 //!
 //! A claim is never reported. A worker can report a handler while it is registered, unless the run
 //! has had a fault or the master has changed within [`REPORT_MS`] of the revocation.

@@ -75,7 +75,8 @@ impl Starts {
         self.recent.push_back((now_ms, task.to_owned()));
         verify!(
             max_starts == 0 || self.recent.len() <= max_starts as usize,
-            "{owner} started {} tasks within {} ms, but max_starts is {max_starts} per {period_ms} ms",
+            "{owner} started {} tasks within {} ms, but max_starts is {max_starts} per \
+             {period_ms} ms",
             self.recent.len(),
             now_ms - self.recent[0].0
         )

@@ -9,7 +9,7 @@ use pinfold_state::{TreeEvent, TreeEventKind};
 
 use super::{ALERT_KEY, JobChecks, Sequel, Stage, parse};
 
-/// The tasks with `on_failure` that one log entry fails, and whether it must submit a task for each.
+/// The tasks with `on_failure` that one log entry fails, and whether each needs a new task.
 pub(super) struct Failures(BTreeMap<String, bool>);
 
 impl JobChecks {
