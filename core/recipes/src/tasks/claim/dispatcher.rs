@@ -457,10 +457,14 @@ impl Dispatcher {
                 async { decode_task(client, layout, None, (task, *generation, read.await)).await }
             });
             for ((task, generation), read) in wanted.iter().zip(join_all(reads).await) {
-                let Some(ready) = self.skip_rejection(read, task.as_str())? else {
+                let Some(mut ready) = self.skip_rejection(read, task.as_str())? else {
                     self.backlog.on_read_rejected(task, *generation, Instant::now());
                     continue;
                 };
+                // Programs rely on claiming a task again after they have released it once.
+                if let Some(ready) = ready.as_mut().filter(|it| it.head.scheduling.turn > 1) {
+                    ready.delay_if_returned();
+                }
                 let has_limit = |ready: &Ready| ready.head.options.limit.is_some();
                 if !self.has_warned_of_limit && ready.as_ref().is_some_and(has_limit) {
                     self.has_warned_of_limit = true;

@@ -461,6 +461,7 @@ fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32)
     if is_planted(client, Failpoint::RetryTogether) {
         ready.head.scheduling.apart = 0;
     }
+    ready.delay_if_returned();
 }
 
 /// Decodes the outcome of reading a waiting task.

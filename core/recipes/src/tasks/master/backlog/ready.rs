@@ -40,6 +40,18 @@ pub(crate) struct Ready {
     pub(crate) waited: Duration,
 }
 
+impl Ready {
+    /// Applies [`REASSIGN_DELAY`] if a worker has just declined or failed the task.
+    pub(crate) fn delay_if_returned(&mut self) {
+        if !self.head.scheduling.from.is_empty() {
+            self.due_in = self.due_in.max(REASSIGN_DELAY);
+            if let Some(due) = &mut self.due_time {
+                due.wait = due.wait.max(REASSIGN_DELAY);
+            }
+        }
+    }
+}
+
 /// Returns the estimated size of a record, in bytes.
 pub(super) fn size(ready: &Ready) -> usize {
     let last =
@@ -67,14 +79,8 @@ pub(crate) fn decode_ready(
     }
     let now = now(client);
     let span = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
-    let mut due_time = DueTime::of(&head, stat);
-    let mut due_in = due_time.map_or(Duration::ZERO, |due| due.remaining(now));
-    if !head.scheduling.from.is_empty() {
-        due_in = due_in.max(REASSIGN_DELAY);
-        if let Some(due) = &mut due_time {
-            due.wait = due.wait.max(REASSIGN_DELAY);
-        }
-    }
+    let due_time = DueTime::of(&head, stat);
+    let due_in = due_time.map_or(Duration::ZERO, |due| due.remaining(now));
     let due_ms = due_time.map_or(0, |due| due.at_ms);
     let age = span(now.saturating_sub(stat.ctime.max(due_ms)));
     // Measure the wait from the task's submission. This way, the waiting time is not reset when a
