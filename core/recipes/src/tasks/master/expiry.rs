@@ -383,10 +383,10 @@ impl<'a> Progress<'a> {
         let doomed: FxHashSet<_> = records.iter().map(|record| record.task).collect();
         spared.retain(|record| !doomed.contains(&record.task));
         let mut deleted = Deleted::default();
+        self.sweep.delete(records, self.kind, &mut deleted).await?;
         if !is_planted(&self.sweep.client, Failpoint::KeepSparedKey) {
             self.sweep.delete_keys(spared, self.kind, &mut deleted).await?;
         }
-        self.sweep.delete(records, self.kind, &mut deleted).await?;
         match deleted.rejection {
             // The first operation checks the master's leadership.
             Some(error) if error.op_index() == Some(0) => return Err(error),

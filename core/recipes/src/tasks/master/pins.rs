@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use pinfold_client::Stat;
+use rustc_hash::FxHashSet;
 use tokio::time::sleep;
 
 use crate::base::packed_map::PackedMap;
@@ -47,11 +48,29 @@ impl State {
         }
     }
 
-    /// Returns `true` if a dead letter that was created after `zxid` needs `task`.
+    /// Returns `true` if a dead letter keeps the record of `task`, which was created at `zxid`.
+    ///
+    /// Failed tasks can need each other. In such a cycle, a dead letter does not keep a younger
+    /// one, so that all of them expire.
     fn is_needed_by_letter(&self, task: CompactId, zxid: i64) -> bool {
         let pairs = self.needed_by.keys_from((task, CompactId::LOWEST));
-        let mut pairs = pairs.take_while(|(input, _)| *input == task);
-        pairs.any(|(_, letter)| self.letters.get(letter).is_some_and(|(czxid, _)| *czxid > zxid))
+        pairs.take_while(|(input, _)| *input == task).any(|(_, letter)| {
+            let is_younger = self.letters.get(letter).is_some_and(|(czxid, _)| *czxid > zxid);
+            is_younger || !self.needs(task, letter)
+        })
+    }
+
+    /// Returns `true` if the failed `task` needs `input`, directly or through other failed tasks.
+    fn needs(&self, task: CompactId, input: CompactId) -> bool {
+        let (mut pending, mut seen) = (vec![task], FxHashSet::default());
+        while let Some(task) = pending.pop() {
+            let Some((_, inputs)) = self.letters.get(task) else { continue };
+            if inputs.contains(&input) {
+                return true;
+            }
+            pending.extend(inputs.iter().filter(|it| seen.insert(**it)));
+        }
+        false
     }
 }
 
@@ -110,10 +129,7 @@ impl Pins {
     /// Takes a deferred record back and returns `true` if it has had no pin since it was deferred.
     pub(crate) fn take_if_free(&self, kind: RecordKind, task: CompactId, stat: &Stat) -> bool {
         let mut state = self.state();
-        // Failed tasks can need each other. An older dead letter expires first, so it need not keep
-        // a younger one, and the pins cannot form a cycle.
-        let since = if kind == RecordKind::Dead { stat.czxid } else { i64::MIN };
-        let is_pinned = state.pinned.contains(task) || state.is_needed_by_letter(task, since);
+        let is_pinned = state.pinned.contains(task) || state.is_needed_by_letter(task, stat.czxid);
         !is_pinned && state.deferred[kind as usize].overdue.remove(task).is_some()
     }
 
@@ -132,5 +148,35 @@ impl Pins {
     /// Returns the deferred records that may no longer be pinned, each after its creation time.
     pub(crate) fn take_released(&self, kind: RecordKind) -> Vec<(i64, CompactId)> {
         std::mem::take(&mut self.state().deferred[kind as usize].released)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the failed tasks that retention may delete. Each has failed after the previous one.
+    fn free(letters: &[(u32, &[u32])]) -> Vec<u32> {
+        let id = |number: &u32| CompactId::parse(&format!("t-{number:010}")).unwrap();
+        let pins = Pins::default();
+        for (czxid, (task, inputs)) in (1..).zip(letters) {
+            pins.pin_for_letter(id(task), czxid, inputs.iter().map(id).collect());
+        }
+        let free = (1..).zip(letters).filter(|&(czxid, (task, _))| {
+            let stat = Stat { czxid, ..Stat::default() };
+            pins.defer(RecordKind::Dead, id(task), &stat);
+            pins.take_if_free(RecordKind::Dead, id(task), &stat)
+        });
+        free.map(|(_, (task, _))| *task).collect()
+    }
+
+    #[test]
+    fn a_dead_letter_keeps_an_input_that_failed_after_it() {
+        assert_eq!(free(&[(1, &[]), (3, &[1, 2]), (2, &[]), (4, &[3])]), [4]);
+    }
+
+    #[test]
+    fn the_youngest_dead_letter_of_a_cycle_expires() {
+        assert_eq!(free(&[(1, &[3]), (2, &[1]), (3, &[2])]), [3]);
     }
 }

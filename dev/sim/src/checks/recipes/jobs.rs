@@ -492,27 +492,39 @@ impl JobChecks {
                 continue;
             }
             verify!(matches!(stage, Stage::Done | Stage::Dead), "{name} vanished from {stage:?}")?;
-            // Failed tasks can need each other, so only a younger dead letter keeps an older one.
-            let keeps = |task: &Task| match task.stage {
-                Stage::Dead => stage == Stage::Done || task.since > record.since,
+            // Among failed tasks that need each other, only a younger one keeps an older one.
+            let keeps = |other: &str, task: &Task| match task.stage {
+                Stage::Dead => {
+                    stage == Stage::Done || task.since > record.since || !self.needs(name, other)
+                }
                 _ => {
                     task.is_unfinished() && (stage == Stage::Done || task.accepts_failure_of(name))
                 }
             };
-            let needs_it = |task: &Task| {
+            let needs_it = |(other, task): &(&String, &Task)| {
                 let was_early = task.needs_since < record.since
                     || task.needs_since_ms + CLOCK_TOLERANCE_MS < record.expiry_ms;
-                keeps(task)
-                    && was_early
+                was_early
                     && !task.is_deleted()
                     && task.needs().iter().any(|it| it == name)
+                    && keeps(other, task)
             };
-            if let Some((other, task)) = self.tasks.iter().find(|(_, task)| needs_it(task)) {
+            if let Some((other, task)) = self.tasks.iter().find(needs_it) {
                 let state = if task.is_unfinished() { "unfinished" } else { "failed" };
                 return Err(format!("{name} was deleted while the {state} {other} needed it"));
             }
         }
         Ok(())
+    }
+
+    /// Returns `true` if the task `name` needs `input`, directly or through other tasks.
+    fn needs(&self, name: &str, input: &str) -> bool {
+        let (mut pending, mut seen) = (vec![name.to_owned()], BTreeSet::new());
+        while let Some(name) = pending.pop() {
+            let inputs = self.tasks.get(&name).map(Task::needs).unwrap_or_default();
+            pending.extend(inputs.into_iter().filter(|it| seen.insert(it.clone())));
+        }
+        seen.contains(input)
     }
 
     /// Checks that the last of `count` calls with the same `key` has taken effect last.
