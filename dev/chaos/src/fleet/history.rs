@@ -100,7 +100,7 @@ pub(super) struct Call {
     pub(super) is_acknowledged: bool,
 }
 
-/// What the ledger says about one job, apart from its runs and calls.
+/// The ledger's record of one job, apart from its runs and calls.
 #[derive(Debug, Default)]
 pub(super) struct Job {
     pub(super) terms: Terms,

@@ -26,7 +26,7 @@ impl Violation {
     }
 
     /// Returns the summary and the numbered lines about the jobs and about their workers' faults.
-    /// Of a run's ticks, it includes only the last one of a killed run.
+    /// Ticks are omitted, except for the last tick of a killed run.
     pub(super) fn show(&self, history: &History) -> String {
         let runs: Vec<&Run> = self.jobs.iter().flat_map(|job| history.runs_of(job)).collect();
         let mut text = format!("  {}", self.summary);

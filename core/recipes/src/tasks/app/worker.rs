@@ -23,7 +23,7 @@ const CLEANUP_TIME: Duration = Duration::from_secs(1);
 /// How long to try to unregister. After that, the end of the session has the same effect.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What happens to a handler that is still running when its worker stops.
+/// The treatment of a handler that is still running when its worker stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stragglers {
     /// After [`CLEANUP_TIME`], its job returns to the queue.

@@ -59,7 +59,7 @@ pub struct Claim {
     settled: Arc<AtomicBool>,
     /// Set when the task has been reassigned, a deadline has passed or the session has ended.
     lost: Arc<AtomicBool>,
-    /// Set when the caller has been told to stop because the session may expire.
+    /// Whether the claim has signalled its caller to stop because the session may expire.
     has_lapsed: AtomicBool,
     /// The error from the last time that the server rejected a request to settle the task. We only
     /// store the error if the task is still assigned to this worker.

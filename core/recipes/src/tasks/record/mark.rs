@@ -27,7 +27,7 @@ pub(crate) struct Mark {
     max: Option<u32>,
 }
 
-/// What happens to a marked task once its handler has ended.
+/// The action to take on a marked task once its handler has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Sequel {

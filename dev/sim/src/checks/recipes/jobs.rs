@@ -90,8 +90,8 @@ enum Stage {
     Deleted,
 }
 
-/// What happens to a cancelled task once its handler has ended. It is stored in the mark with which
-/// a cancellation keeps the assignment.
+/// The action to take on a cancelled task once its handler has ended. It is stored in the mark with
+/// which a cancellation keeps the assignment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Sequel {
