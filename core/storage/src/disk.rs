@@ -9,6 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
 
@@ -193,6 +194,12 @@ impl File for OsFile {
         }
     }
 
+    fn poll_sync(&self, context: &mut Context<'_>) -> Poll<io::Result<Duration>> {
+        let mut syncer = self.syncer.lock().unwrap_or_else(PoisonError::into_inner);
+        let background = syncer.as_mut().and_then(|syncer| syncer.poll(context));
+        background.unwrap_or_else(|| Poll::Ready(sync(&self.file)))
+    }
+
     fn sync(&self) -> io::Result<Duration> {
         let mut syncer = self.syncer.lock().unwrap_or_else(PoisonError::into_inner);
         match syncer.as_mut().and_then(Syncer::wait) {
@@ -295,6 +302,27 @@ mod tests {
         OsFileSystem.lock(&path).unwrap_err();
         drop(lock);
         OsFileSystem.lock(&path).unwrap();
+    }
+
+    #[test]
+    fn background_sync_wakes_its_task_and_reports_its_error() {
+        struct Signal(std::sync::mpsc::Sender<()>);
+        impl std::task::Wake for Signal {
+            fn wake(self: Arc<Self>) {
+                let _ = self.0.send(());
+            }
+        }
+        let (signal, woken) = std::sync::mpsc::channel();
+        let waker = Arc::new(Signal(signal)).into();
+        // Syncing `/dev/null` always fails.
+        let file = OsFile::new(fs::File::open("/dev/null").unwrap());
+        file.begin_sync();
+        loop {
+            match file.poll_sync(&mut Context::from_waker(&waker)) {
+                Poll::Ready(result) => break assert!(result.is_err()),
+                Poll::Pending => woken.recv().unwrap(),
+            }
+        }
     }
 
     #[test]

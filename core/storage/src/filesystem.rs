@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io;
 use std::path::Path;
+use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
 /// A real or simulated file system that can be shared between threads.
@@ -174,6 +175,13 @@ pub trait File: fmt::Debug + Send + Sync {
     /// The caller must still call [`sync`](Self::sync), which waits for the background sync and
     /// returns its error.
     fn begin_sync(&self) {}
+
+    /// Polls the sync that [`begin_sync`](Self::begin_sync) has started, and returns its duration.
+    /// That sync need not cover later writes. By default, this blocks in [`sync`](Self::sync).
+    #[doc(hidden)]
+    fn poll_sync(&self, _context: &mut Context<'_>) -> Poll<io::Result<Duration>> {
+        Poll::Ready(self.sync())
+    }
 
     /// Waits until the contents and the length of the file are durable, and returns the duration of
     /// the sync.

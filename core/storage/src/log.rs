@@ -9,6 +9,7 @@ mod check;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::task::{self, Poll, ready};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -82,6 +83,8 @@ pub struct Log {
     terms: Vec<(u64, u64)>,
     // The offset up to which the last segment is known to be durable.
     durable: u32,
+    // The end offset and the last index that the running background sync covers.
+    syncing: Option<(u32, u64)>,
     // The data directory that the log belongs to, and its sync mark once the server has opened it.
     pub(crate) data_dir: Option<PathBuf>,
     mark: Option<Arc<SyncMark>>,
@@ -128,6 +131,7 @@ impl Log {
             spares: Vec::new(),
             terms: recovered.terms,
             durable: HEADER,
+            syncing: None,
             data_dir: None,
             mark: None,
             buffer: BytesMut::new(),
@@ -195,14 +199,35 @@ impl Log {
     /// [`sync`](Self::sync).
     pub fn begin_sync(&mut self) {
         // A failed `reset` can leave the log without a segment. `sync` reports the failure.
-        if self.is_poisoned {
+        if self.is_poisoned || self.syncing.is_some() {
             return;
         }
         let durable = self.durable;
         let segment = self.last_segment();
         if segment.end > durable {
             segment.file.begin_sync();
+            self.syncing = Some((segment.end, segment.last()));
         }
+    }
+
+    /// Polls the sync that [`begin_sync`](Self::begin_sync) has started, and returns its duration.
+    /// Records that were appended after its start are not durable yet.
+    ///
+    /// # Errors
+    ///
+    /// See [`sync`](Self::sync).
+    #[doc(hidden)]
+    pub fn poll_sync(&mut self, context: &mut task::Context<'_>) -> Poll<Result<Duration>> {
+        self.check_not_poisoned()?;
+        let Some((end, index)) = self.syncing else { return Poll::Ready(Ok(Duration::ZERO)) };
+        let segment = self.last_segment();
+        let synced = ready!(segment.file.poll_sync(context)).context("sync", &segment.path);
+        let elapsed = self.poison_on_error(|_| synced)?;
+        self.set_durable(end);
+        if let Some(mark) = &self.mark {
+            mark.advance(index);
+        }
+        Poll::Ready(Ok(elapsed))
     }
 
     /// Waits until all appended records are durable, and returns the duration of the sync. This
@@ -421,8 +446,14 @@ impl Log {
             return Ok(Duration::ZERO);
         }
         let elapsed = segment.file.sync().context("sync", &segment.path)?;
-        self.durable = self.last_segment().end;
+        let end = segment.end;
+        self.set_durable(end);
         Ok(elapsed)
+    }
+
+    /// Records a completed sync of the last segment, which supersedes any background sync.
+    fn set_durable(&mut self, end: u32) {
+        (self.durable, self.syncing) = (end, None);
     }
 
     /// Closes the last segment and starts a new one at index `next`.
@@ -452,7 +483,7 @@ impl Log {
         let segment = Segment::create(fs, dir, self.cluster, number, first, spare)?;
         self.segments.push(segment);
         self.last_number = number;
-        self.durable = HEADER;
+        self.set_durable(HEADER);
         Ok(())
     }
 
@@ -467,7 +498,7 @@ impl Log {
         let segment = self.last_segment();
         let end = segment.offset(index + 1);
         segment.truncate(end)?;
-        self.durable = end;
+        self.set_durable(end);
         let kept = self.terms.partition_point(|(first, _)| *first <= index);
         self.terms.truncate(kept);
         Ok(())

@@ -2,8 +2,9 @@
 
 use std::fs::File;
 use std::io;
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, Waker};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -20,17 +21,24 @@ pub(crate) fn sync(file: &File) -> io::Result<Duration> {
 pub(crate) struct Syncer {
     requests: Sender<()>,
     results: Receiver<io::Result<Duration>>,
+    /// The task to wake when the sync ends.
+    waker: Arc<Mutex<Option<Waker>>>,
     is_busy: bool,
 }
 
 impl Syncer {
     pub(crate) fn new(file: Arc<File>) -> io::Result<Syncer> {
         let ((requests, request_rx), (result_tx, results)) = (channel(), channel());
+        let waker = Arc::new(Mutex::new(None::<Waker>));
+        let waiting = waker.clone();
         let work = move || {
-            while request_rx.recv().is_ok() && result_tx.send(sync(&file)).is_ok() {}
+            while request_rx.recv().is_ok() && result_tx.send(sync(&file)).is_ok() {
+                let waker = waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+                waker.into_iter().for_each(Waker::wake);
+            }
         };
         thread::Builder::new().name("pinfold-sync".to_owned()).spawn(work)?;
-        Ok(Syncer { requests, results, is_busy: false })
+        Ok(Syncer { requests, results, waker, is_busy: false })
     }
 
     /// Starts a background sync. Returns `false` if a sync is already in progress or the thread has
@@ -46,8 +54,24 @@ impl Syncer {
         if !std::mem::take(&mut self.is_busy) {
             return None;
         }
-        let disconnected =
-            |_| Err(io::Error::other("the background sync thread exited unexpectedly"));
-        Some(self.results.recv().unwrap_or_else(disconnected))
+        Some(self.results.recv().unwrap_or_else(|_| Err(exited())))
     }
+
+    /// Like [`wait`](Self::wait), but does not block.
+    pub(crate) fn poll(&mut self, context: &Context<'_>) -> Option<Poll<io::Result<Duration>>> {
+        if !self.is_busy {
+            return None;
+        }
+        *self.waker.lock().unwrap_or_else(PoisonError::into_inner) = Some(context.waker().clone());
+        let result = match self.results.try_recv() {
+            Err(TryRecvError::Empty) => return Some(Poll::Pending),
+            received => received.unwrap_or_else(|_| Err(exited())),
+        };
+        self.is_busy = false;
+        Some(Poll::Ready(result))
+    }
+}
+
+fn exited() -> io::Error {
+    io::Error::other("the background sync thread exited unexpectedly")
 }

@@ -9,6 +9,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::{LOG_SUBDIR, SNAPSHOTS_SUBDIR, quarantine};
@@ -244,6 +245,10 @@ impl File for VolumeFile {
 
     fn begin_sync(&self) {
         self.inner.begin_sync();
+    }
+
+    fn poll_sync(&self, context: &mut Context<'_>) -> Poll<io::Result<Duration>> {
+        self.inner.poll_sync(context)
     }
 
     fn sync(&self) -> io::Result<Duration> {
