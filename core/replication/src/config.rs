@@ -28,7 +28,8 @@ pub struct NodeConfig {
     /// `election_ticks`. Defaults to 1.
     pub heartbeat_ticks: usize,
     /// The seed for the random election timeout. Defaults to 0. The timeout of each term is derived
-    /// from this seed and the server ID.
+    /// from this seed and the server ID. A server that abstains also identifies its queries with
+    /// the seed, so each process should use a new one.
     pub seed: u64,
 }
 

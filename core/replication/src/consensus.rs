@@ -95,7 +95,7 @@ pub trait Consensus {
     /// when a peer is waiting for an acknowledgement.
     ///
     /// `send` is called with each outgoing message. A leader sends its messages before the sync, so
-    /// that its peers can write in parallel. Other servers send theirs after the sync.
+    /// that its peers can write in parallel. Other servers acknowledge entries after the sync.
     ///
     /// # Errors
     ///

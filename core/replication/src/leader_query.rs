@@ -1,7 +1,7 @@
 //! Finds a leader that a majority supports without this server.
 //!
-//! A server with damaged files must not follow just any leader. A deposed leader could commit
-//! entries with its help, in place of entries that the server has acknowledged and forgotten.
+//! A server with damaged or lost files must not follow just any leader. A deposed leader could
+//! commit entries with its help, in place of those that the server has acknowledged and forgotten.
 //!
 //! The query is an ordinary read index request, which every release answers. The leader only
 //! responds after it has committed an entry in its term, and after a majority has acknowledged a
@@ -14,7 +14,7 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use crate::store::HardState;
 use crate::{NodeId, message, translate};
 
-/// A query of a server that does not run a [`RaftNode`](crate::RaftNode).
+/// A query of a server that does not take part in consensus yet.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderQuery {
     /// The ID of the asking server.
@@ -35,17 +35,24 @@ pub struct ConfirmedLeader {
 impl LeaderQuery {
     /// Returns the message for the server `to`. A follower forwards it to its leader.
     pub fn request(&self, to: NodeId) -> Bytes {
+        message::encode(&self.message(to)).expect("servers exchange read index requests")
+    }
+
+    /// Returns the leader if `bytes` is the response to this query.
+    pub fn answer(&self, bytes: &[u8]) -> Option<ConfirmedLeader> {
+        self.leader_in(&message::decode(bytes).ok()?)
+    }
+
+    pub(crate) fn message(&self, to: NodeId) -> Message {
         let mut request = Message::default();
         request.set_msg_type(MessageType::MsgReadIndex);
         (request.from, request.to) = (translate::id_to_raft(self.id), translate::id_to_raft(to));
         let data = Bytes::copy_from_slice(&self.nonce.to_le_bytes());
         request.set_entries(vec![Entry { data, ..Entry::default() }].into());
-        message::encode(&request).expect("servers exchange read index requests")
+        request
     }
 
-    /// Returns the leader if `bytes` is the response to this query.
-    pub fn answer(&self, bytes: &[u8]) -> Option<ConfirmedLeader> {
-        let response = message::decode(bytes).ok()?;
+    pub(crate) fn leader_in(&self, response: &Message) -> Option<ConfirmedLeader> {
         let is_answer = response.get_msg_type() == MessageType::MsgReadIndexResp
             && response.entries.first()?.data[..] == self.nonce.to_le_bytes();
         let id = translate::id_from_raft(response.from);

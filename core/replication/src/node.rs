@@ -3,10 +3,13 @@
 //! [`RaftNode`] drives a `raft::RawNode`, writes its output to the [`LogStore`] and encodes its
 //! messages.
 
+mod confirmation;
+mod election_timer;
 mod flow;
 mod lost_entries;
 mod reads;
 mod startup;
+mod writes;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -52,16 +55,10 @@ pub struct RaftNode<L: LogStore> {
     /// `true` if the simulation has planted a bug in `make_unique`.
     repeats_contexts: bool,
     stall: Option<flow::Stall>,
-    pending_write: Option<PendingWrite>,
-}
-
-/// A log write that has started but may not be durable yet.
-struct PendingWrite {
-    /// The number of the `Ready` that produced this write.
-    ready: u64,
-    has_entries: bool,
-    /// Messages that acknowledge this write. They must not be sent until the write is durable.
-    messages: Vec<Message>,
+    /// `true` if the simulation has planted a bug in `awaits_confirmation`.
+    skips_confirmation: bool,
+    timer: election_timer::ElectionTimer,
+    writes: writes::Writes,
 }
 
 impl<L: LogStore> RaftNode<L> {
@@ -105,7 +102,9 @@ impl<L: LogStore> RaftNode<L> {
             reads: 0,
             repeats_contexts: false,
             stall: None,
-            pending_write: None,
+            skips_confirmation: false,
+            timer: election_timer::ElectionTimer::default(),
+            writes: writes::Writes::default(),
         };
         node.reset_election_timeout();
         Ok(node)
@@ -119,18 +118,6 @@ impl<L: LogStore> RaftNode<L> {
     /// Consumes the node and returns the log store, so that the caller can close it cleanly.
     pub fn into_store(self) -> L {
         self.raw.raft.r.raft_log.store.store
-    }
-
-    /// Derives the election timeout from the seed and the current term.
-    ///
-    /// `raft` picks a new random timeout whenever the role or the term changes. We replace that
-    /// timeout with a deterministic one to make runs reproducible.
-    fn reset_election_timeout(&mut self) {
-        let mut mixed = self.seed ^ self.raw.raft.term.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        let jitter = (mixed >> 33) as usize % self.election_ticks.max(1);
-        self.raw.raft.set_randomized_election_timeout(self.election_ticks + jitter);
     }
 
     fn role(&self) -> Role {
@@ -213,6 +200,9 @@ impl<L: LogStore> RaftNode<L> {
             let should_save = (state.term, state.vote) != (term, vote)
                 || state.commit >= commit + COMMIT_SAVE_INTERVAL
                 || !ready.snapshot().is_empty();
+            if state.term != term {
+                self.timer.begin_term();
+            }
             if should_save {
                 let state = state.clone();
                 self.save_hard_state(&state)?;
@@ -387,6 +377,10 @@ impl<L: LogStore> Consensus for RaftNode<L> {
                 reason: format!("addressed to server {to}, but this is server {}", self.id()),
             });
         }
+        if self.awaits_confirmation() {
+            self.seek_confirmation(&message);
+            return Ok(());
+        }
         self.detect_lost_voters(&message).map_err(|error| self.fatal(error))?;
         match message.get_msg_type() {
             MessageType::MsgHeartbeat => {
@@ -403,6 +397,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             {
                 return Ok(());
             }
+            MessageType::MsgRequestPreVote => self.yield_to(&message),
             _ => {}
         }
         let result = match message.get_msg_type() {
@@ -430,6 +425,10 @@ impl<L: LogStore> Consensus for RaftNode<L> {
     }
 
     fn tick(&mut self) {
+        if self.would_lead_too_early() {
+            return;
+        }
+        self.extend_election_timeout();
         if self.saved.abstains {
             // This server must not start an election. We only advance its election timer and skip
             // the `raft` tick.
@@ -442,7 +441,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
     }
 
     fn campaign(&mut self) -> Result<(), Error> {
-        if !self.can_campaign() {
+        if !self.can_campaign() || self.would_lead_too_early() {
             return Ok(());
         }
         let campaign = self.raw.campaign();
@@ -460,7 +459,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             let has_failed = self.raw.store().has_failed();
             self.raw.has_ready() || self.reported_role != Some(self.role()) || has_failed
         };
-        !self.failed && (self.pending_write.is_some() || has_more())
+        !self.failed && (self.must_wait_for_writes() || has_more())
     }
 
     fn advance(&mut self, send: &mut dyn FnMut(Outgoing)) -> Result<Progress, Error> {
@@ -468,7 +467,10 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             let text = "cannot write to the log after an earlier failure";
             return Err(Error::Store(StoreError::message(text)));
         }
-        self.persist(send)?;
+        let is_async = self.may_sync_in_background();
+        if !is_async {
+            self.persist(send)?;
+        }
         if let Some(failure) = self.raw.store().take_failure() {
             return Err(self.fatal(failure));
         }
@@ -480,11 +482,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             if !ready.snapshot().is_empty() {
                 progress.snapshot = Some(translate::snapshot_from_raft(ready.snapshot()));
             }
-            let has_entries = self.write(&mut ready).map_err(|error| self.fatal(error))?;
-            let messages = ready.take_persisted_messages();
-            let has_pending_acks = !messages.is_empty();
-            self.pending_write =
-                Some(PendingWrite { ready: ready.number(), has_entries, messages });
+            self.write_ready(&mut ready, send).map_err(|error| self.fatal(error))?;
             let answer = |state: raft::ReadState| ReadState {
                 index: state.index,
                 context: reads::original_context(state.request_ctx.into()),
@@ -493,10 +491,11 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             let committed = ready.take_committed_entries();
             self.raw.advance_append_async(ready);
             self.deliver(committed, &mut progress.committed)?;
-            if has_pending_acks || progress.committed.is_empty() {
+            // If there is nothing to do during a fast sync, another thread would only delay it.
+            if !is_async && (self.writes.has_acks() || progress.committed.is_empty()) {
                 self.persist(send)?;
-            } else if has_entries {
-                self.tail().store.begin_sync();
+            } else {
+                self.begin_sync();
             }
         }
         let role = self.role();
@@ -508,18 +507,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
     }
 
     fn persist(&mut self, send: &mut dyn FnMut(Outgoing)) -> Result<(), Error> {
-        let Some(PendingWrite { ready, has_entries, messages }) = self.pending_write.take() else {
-            return Ok(());
-        };
-        if has_entries {
-            self.tail().store.sync().map_err(|error| self.fatal(error))?;
-        }
-        self.raw.on_persist_ready(ready);
-        // The leader may promote this server once it has the acknowledgements. From then on, the
-        // group may depend on this server's vote.
-        self.stop_abstaining_if_caught_up().map_err(|error| self.fatal(error))?;
-        self.send_all(messages, send);
-        Ok(())
+        self.finish_writes(send).map_err(|error| self.fatal(error))
     }
 
     fn applied(&mut self, index: u64) {

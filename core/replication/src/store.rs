@@ -1,5 +1,7 @@
 //! The storage interface that a Raft node requires.
 
+use std::task::{Context, Poll};
+
 use bytes::Bytes;
 
 use crate::Membership;
@@ -53,6 +55,13 @@ pub trait LogStore: Send {
     /// Hints that the store can start a sync in the background. The caller gives this hint when it
     /// has other work to do before it calls [`sync`](Self::sync).
     fn begin_sync(&mut self) {}
+
+    /// Polls until the entries that were appended before [`begin_sync`](Self::begin_sync) are
+    /// durable. By default, this blocks in [`sync`](Self::sync).
+    #[doc(hidden)]
+    fn poll_sync(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), StoreError>> {
+        Poll::Ready(self.sync())
+    }
 
     /// Waits until all appended entries are durable.
     ///

@@ -291,6 +291,31 @@ fn wiped_server_abstains_from_elections_until_it_catches_up() {
 }
 
 #[test]
+fn wiped_server_does_not_follow_a_deposed_leader() {
+    let mut group = Group::new(&[1, 2, 3], &[1, 2, 3]);
+    group.nodes.get_mut(&1).unwrap().campaign().unwrap();
+    group.run_until_idle();
+    let frozen = group.nodes.remove(&1).unwrap();
+    group.tick(60);
+    let leader = group.leader().unwrap();
+    group.propose(leader, "acknowledged").unwrap();
+
+    let wiped = 5 - leader;
+    restart_on(&mut group, wiped, wiped_store(&[1, 2, 3]));
+    group.nodes.insert(1, frozen);
+    group.partitioned = Some(leader);
+    group.propose(1, "conflicting").unwrap();
+    group.tick(60);
+    assert!(group.data(1).is_empty());
+
+    group.partitioned = None;
+    group.tick(60);
+    for id in [1, 2, 3] {
+        assert_eq!(group.data(id), ["acknowledged"]);
+    }
+}
+
+#[test]
 fn wiped_sole_initial_voter_does_not_elect_itself() {
     let log = wiped_store(&[1]);
     let mut group = Group::new(&[], &[]);

@@ -4,3 +4,4 @@ mod flow;
 mod group;
 mod memory;
 mod single;
+mod slow_disks;

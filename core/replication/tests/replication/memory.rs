@@ -1,6 +1,7 @@
 //! An in-memory `LogStore` that counts operations and can inject failures.
 
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 
 use pinfold_replication::{
     HardState, LogEntry, LogStore, Membership, SnapshotMeta, Start, StoreError,
@@ -20,6 +21,8 @@ pub(crate) struct Disk {
     pub(crate) largest_read: u64,
     /// The number of calls to `save_hard_state`.
     pub(crate) hard_state_saves: u64,
+    /// The number of background syncs that may still end.
+    pub(crate) background_syncs: u64,
     pub(crate) fail_sync: bool,
     /// Whether every call to `entries` fails.
     pub(crate) fail_reads: bool,
@@ -85,6 +88,13 @@ impl LogStore for MemoryLog {
         disk.entries.retain(|entry| entry.index < entries[0].index);
         disk.entries.extend_from_slice(entries);
         Ok(())
+    }
+
+    fn poll_sync(&mut self, _: &mut Context<'_>) -> Poll<Result<(), StoreError>> {
+        let mut disk = self.0.lock().unwrap();
+        let Some(remaining) = disk.background_syncs.checked_sub(1) else { return Poll::Pending };
+        disk.background_syncs = remaining;
+        Poll::Ready(Ok(()))
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {

@@ -1,0 +1,160 @@
+//! Tracks the log writes that are not durable yet, and the messages that wait for them.
+//!
+//! On a fast disk, the node waits for each sync. On a slow disk, it keeps running during a sync, so
+//! heartbeats and read index requests are not delayed. The next sync covers all entries that it
+//! has appended meanwhile.
+
+use std::task::{Context, Poll};
+
+use raft::Ready;
+use raft::eraftpb::{Message, MessageType};
+
+use super::RaftNode;
+use crate::consensus::{Consensus, Error, Outgoing};
+use crate::store::{LogStore, StoreError};
+
+/// The writes that `raft` does not know to be durable.
+#[derive(Default)]
+pub(super) struct Writes {
+    /// The writes that the running background sync covers.
+    syncing: Option<Batch>,
+    /// The writes that need another sync.
+    unsynced: Option<Batch>,
+}
+
+/// The writes of consecutive `Ready` values.
+#[derive(Default)]
+struct Batch {
+    /// The number of the last `Ready`.
+    ready: u64,
+    has_entries: bool,
+    /// The messages that acknowledge these writes or earlier ones.
+    acks: Vec<Message>,
+}
+
+impl Writes {
+    /// Returns `true` if a peer is waiting for the next sync.
+    pub(super) fn has_acks(&self) -> bool {
+        self.unsynced.as_ref().is_some_and(|batch| !batch.acks.is_empty())
+    }
+}
+
+impl<L: LogStore> RaftNode<L> {
+    /// Like [`Consensus::persist`], but does not wait for a slow disk. In that case, `context` is
+    /// woken when the running sync ends.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Store`] if the log store fails. This error is fatal.
+    #[doc(hidden)]
+    pub fn poll_persist(
+        &mut self,
+        context: &mut Context<'_>,
+        send: &mut dyn FnMut(Outgoing),
+    ) -> Result<(), Error> {
+        if !self.timer.is_disk_slow() {
+            return self.persist(send);
+        }
+        self.poll_writes(context, send).map_err(|error| self.fatal(error))
+    }
+
+    /// Returns `true` if there are writes that only a call to `persist` will finish.
+    pub(super) fn must_wait_for_writes(&self) -> bool {
+        let Writes { syncing, unsynced } = &self.writes;
+        (syncing.is_some() || unsynced.is_some()) && !self.timer.is_disk_slow()
+    }
+
+    /// Returns `true` if the next `Ready` may be written while earlier writes are not durable.
+    /// `raft` requires that a candidate's log is durable, and a snapshot replaces the log.
+    pub(super) fn may_sync_in_background(&self) -> bool {
+        let raft = &self.raw.raft;
+        self.timer.is_disk_slow()
+            && (raft.term, raft.vote) == (self.saved.term, self.saved.vote)
+            && raft.snap().is_none()
+    }
+
+    /// Returns `true` if this server would win an election at once, before its log is durable.
+    pub(super) fn would_lead_too_early(&self) -> bool {
+        let raft = &self.raw.raft;
+        raft.state != raft::StateRole::Leader
+            && raft.raft_log.persisted < raft.raft_log.last_index()
+            && raft.prs().has_quorum(&[raft.id].into_iter().collect())
+    }
+
+    /// Writes `ready` to the store, and sends each of its messages as early as is safe.
+    ///
+    /// A candidate requests votes before it saves its own, so that all servers wait for their disks
+    /// at the same time. It counts no vote before this method returns.
+    pub(super) fn write_ready(
+        &mut self,
+        ready: &mut Ready,
+        send: &mut dyn FnMut(Outgoing),
+    ) -> Result<(), StoreError> {
+        let mut messages = ready.take_persisted_messages();
+        let mut take = |kind| messages.extract_if(.., |it| it.get_msg_type() == kind).collect();
+        let acks: Vec<Message> = take(MessageType::MsgAppendResponse);
+        if ready.entries().is_empty() && ready.snapshot().is_empty() {
+            self.send_all(take(MessageType::MsgRequestVote), send);
+        }
+        let has_entries = self.write(ready)?;
+        // These messages depend only on the term and the vote, which are durable now.
+        self.send_all(messages, send);
+        let batch = self.writes.unsynced.get_or_insert_default();
+        batch.ready = ready.number();
+        batch.has_entries |= has_entries;
+        batch.acks.extend(acks);
+        Ok(())
+    }
+
+    /// Starts a background sync, unless one is running.
+    pub(super) fn begin_sync(&mut self) {
+        if self.writes.syncing.is_none() {
+            self.writes.syncing = self.writes.unsynced.take();
+            if self.writes.syncing.as_ref().is_some_and(|batch| batch.has_entries) {
+                self.tail().store.begin_sync();
+            }
+        }
+    }
+
+    /// Waits until all writes are durable, and acknowledges them.
+    pub(super) fn finish_writes(
+        &mut self,
+        send: &mut dyn FnMut(Outgoing),
+    ) -> Result<(), StoreError> {
+        let batches = [self.writes.syncing.take(), self.writes.unsynced.take()];
+        if batches.iter().flatten().any(|batch| batch.has_entries) {
+            self.tail().store.sync()?;
+        }
+        batches.into_iter().flatten().try_for_each(|batch| self.acknowledge(batch, send))
+    }
+
+    /// Acknowledges the writes whose sync has ended, and starts the next sync.
+    fn poll_writes(
+        &mut self,
+        context: &mut Context<'_>,
+        send: &mut dyn FnMut(Outgoing),
+    ) -> Result<(), StoreError> {
+        loop {
+            self.begin_sync();
+            let Some(batch) = self.writes.syncing.take() else { return Ok(()) };
+            if batch.has_entries && self.tail().store.poll_sync(context)? == Poll::Pending {
+                self.writes.syncing = Some(batch);
+                return Ok(());
+            }
+            self.acknowledge(batch, send)?;
+        }
+    }
+
+    fn acknowledge(
+        &mut self,
+        batch: Batch,
+        send: &mut dyn FnMut(Outgoing),
+    ) -> Result<(), StoreError> {
+        self.raw.on_persist_ready(batch.ready);
+        // The leader may promote this server once it has the acknowledgements. From then on, the
+        // group may depend on this server's vote.
+        self.stop_abstaining_if_caught_up()?;
+        self.send_all(batch.acks, send);
+        Ok(())
+    }
+}

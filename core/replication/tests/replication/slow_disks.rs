@@ -1,0 +1,75 @@
+//! Tests for nodes that keep running while their disks sync.
+
+use std::task::{Context, Waker};
+
+use pinfold_replication::{Consensus, NodeId, Role};
+
+use crate::group::Group;
+
+/// Returns a group that server 1 leads, in which a sync takes `sync_ticks`.
+fn slow_group(sync_ticks: usize) -> Group {
+    let mut group = Group::new(&[1, 2, 3], &[1, 2, 3]);
+    group.nodes.get_mut(&1).unwrap().campaign().unwrap();
+    group.run_until_idle();
+    group.nodes.values_mut().for_each(|node| node.set_sync_ticks(sync_ticks));
+    group
+}
+
+/// Ends the running sync of server `id`, and delivers its acknowledgements.
+fn end_sync(group: &mut Group, id: NodeId) {
+    let (node, mut sent) = (group.nodes.get_mut(&id).unwrap(), Vec::new());
+    node.store().0.lock().unwrap().background_syncs = 1;
+    node.poll_persist(&mut Context::from_waker(Waker::noop()), &mut |it| sent.push(it)).unwrap();
+    for message in sent {
+        group.nodes.get_mut(&message.to).unwrap().step(&message.bytes).unwrap();
+    }
+    group.run_until_idle();
+}
+
+#[test]
+fn entry_commits_only_after_a_sync_that_began_after_its_write() {
+    let mut group = slow_group(1);
+    group.propose(1, "first").unwrap();
+    group.propose(1, "second").unwrap();
+    group.tick(100);
+    assert_eq!(group.leader(), Some(1), "heartbeats must not wait for the disks");
+    end_sync(&mut group, 1);
+    assert!(group.data(1).is_empty());
+    end_sync(&mut group, 2);
+    assert_eq!(group.data(1), ["first"]);
+    end_sync(&mut group, 1);
+    assert_eq!(group.data(1), ["first"]);
+    end_sync(&mut group, 2);
+    assert_eq!(group.data(1), ["first", "second"]);
+}
+
+#[test]
+fn leader_may_be_silent_for_several_slow_syncs() {
+    let mut group = slow_group(10);
+    group.partitioned = Some(1);
+    group.tick(65);
+    assert_eq!(group.nodes[&1].status().role, Role::Leader);
+    assert_eq!(group.nodes[&2].status().leader, Some(1));
+    group.tick(60);
+    assert!(group.leader().is_some());
+}
+
+#[test]
+fn server_with_unsynced_entries_can_win_an_election() {
+    let mut group = slow_group(1);
+    group.propose(1, "unsynced").unwrap();
+    group.nodes.remove(&1);
+    group.tick(60);
+    let leader = group.leader().unwrap();
+    [2, 3].into_iter().for_each(|id| end_sync(&mut group, id));
+    assert_eq!(group.data(leader), ["unsynced"]);
+}
+
+#[test]
+fn simultaneous_campaigns_do_not_split_the_vote() {
+    let mut group = slow_group(0);
+    group.nodes.remove(&1);
+    group.nodes.values_mut().for_each(|node| node.campaign().unwrap());
+    group.run_until_idle();
+    assert_eq!(group.leader(), Some(2));
+}
