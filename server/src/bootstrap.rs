@@ -74,7 +74,7 @@ impl Bootstrap {
     /// runtime.
     pub(crate) fn begin(
         mut config: Config,
-        environment: Environment,
+        mut environment: Environment,
     ) -> Result<Bootstrap, ServerError> {
         config.origins.warn();
         config.ensemble.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
@@ -84,6 +84,11 @@ impl Bootstrap {
         let security = Security::load(&config)?;
         let id = config.ensemble.own_id(&*environment.fs, &config.data_dir)?;
         config.apply_own_server_line(id)?;
+        if config.is_distributed() {
+            // Starting a segment blocks the pipeline for several syncs. With equal sizes, the
+            // followers would block right after their leader.
+            environment.log.segment_bytes -= environment.log.segment_bytes / 32 * (id % 8) as u32;
+        }
         let listeners = listen(&mut config, &environment)?;
         let ports = HttpPort::open_all(&config, &environment)?;
         let http = ports.iter().filter_map(|port| Some((port.service, port.address()?))).collect();
@@ -110,6 +115,8 @@ impl Bootstrap {
             connector: Connector::open(&config.peer_tls, environment.clone(), leader_timeout)?,
         });
         if config.is_distributed() {
+            let runtime = environment.peer_runtime();
+            let _guard = runtime.enter();
             for listener in listen_to_peers(&config, id, &environment)? {
                 let port = Port::new(listener, PortKind::Peer, &config);
                 tokio::spawn(peers::accept(acceptor.clone(), port));
@@ -247,6 +254,12 @@ fn start_consensus(shared: &Shared, log: DiskLog) -> Result<RaftNode<DiskLog>, S
     }
     if is_planted(Fault::RepeatedReadContext) {
         consensus.plant_repeated_contexts();
+    }
+    if is_planted(Fault::FixedElectionTimeout) {
+        consensus.plant_fixed_timeout();
+    }
+    if is_planted(Fault::UnconfirmedLeader) {
+        consensus.plant_unconfirmed_leader();
     }
     Ok(consensus)
 }

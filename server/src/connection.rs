@@ -19,7 +19,7 @@ pub(crate) use backlog::Backlog;
 pub(crate) use budget::Charge;
 pub(crate) use connections::Connections;
 pub(crate) use data_limit::DataLimit;
-pub(crate) use handle::{AttachedSession, Connection, Output, Sink, Writer};
+pub(crate) use handle::{AttachedSession, Connection, Output, Sink, Writer, write_now};
 pub(crate) use lease::{LEASE, Lease};
 pub(crate) use port::{DescriptorReserve, Port, PortKind, max_peer_handshakes};
 pub(crate) use reads::Reads;

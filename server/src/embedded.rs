@@ -239,18 +239,18 @@ impl Server {
     }
 
     fn launch(config: Config, controls: Arc<Controls>) -> Result<Server, ServerError> {
-        let runtime = runtime()?;
+        let runtimes = Runtimes::new(&config)?;
         let (stop, stopped) = watch::channel(false);
-        match Server::recover(config, controls, stop, &runtime) {
+        match Server::recover(config, controls, stop, &runtimes) {
             Ok((mut server, recovered)) => {
-                server.spawn(recovered, runtime, stopped)?;
+                server.spawn(recovered, runtimes, stopped)?;
                 Ok(server)
             }
             Err(error) => {
-                // Drop our runtime on a separate thread. The caller may be inside another runtime,
+                // Drop our runtimes on a separate thread. The caller may be inside another runtime,
                 // where dropping a runtime panics. We join the thread to ensure that the ports and
                 // the directory are released before we return.
-                let _ = thread::spawn(|| drop(runtime)).join();
+                let _ = thread::spawn(|| drop(runtimes)).join();
                 Err(error)
             }
         }
@@ -261,10 +261,11 @@ impl Server {
         config: Config,
         controls: Arc<Controls>,
         stop: watch::Sender<bool>,
-        runtime: &Runtime,
+        Runtimes { clients: runtime, peers }: &Runtimes,
     ) -> Result<(Server, Recovered), ServerError> {
         let mut environment = Environment::default();
         environment.controls = controls;
+        environment.peer_runtime = peers.as_ref().map(|peers| peers.handle().clone());
         if let Some(control) = &config.disk_faults {
             environment.fs = Arc::new(FaultyFileSystem::new(environment.fs, control));
         }
@@ -304,21 +305,22 @@ impl Server {
     fn spawn(
         &mut self,
         mut recovered: Recovered,
-        runtime: Runtime,
+        runtimes: Runtimes,
         mut stopped: watch::Receiver<bool>,
     ) -> Result<(), ServerError> {
         let accepting = std::mem::take(&mut recovered.accepting);
         self.spawn_pipeline(recovered)?;
         let shared = self.shared.clone();
-        runtime.spawn(async move { log_stalls(&shared).await });
+        runtimes.clients.spawn(async move { log_stalls(&shared).await });
         let shared = self.shared.clone();
-        runtime.spawn(async move { freshness::record_freshness(&shared).await });
-        // The runtime gets its own thread because it must not be dropped inside another runtime.
+        runtimes.clients.spawn(async move { freshness::record_freshness(&shared).await });
+        // The runtimes get a thread because they must not be dropped inside another runtime.
         let run = move || {
-            runtime.block_on(async {
+            runtimes.clients.block_on(async {
                 let _ = stopped.wait_for(|stopped| *stopped).await;
                 accepting.iter().for_each(tokio::task::JoinHandle::abort);
             });
+            drop(runtimes);
         };
         let thread = thread::Builder::new().name("pinfold-listener".to_owned()).spawn(run);
         self.threads.push(thread.map_err(ServerError::Thread)?);
@@ -416,11 +418,23 @@ impl Drop for Temporary {
     }
 }
 
-fn runtime() -> Result<Runtime, ServerError> {
-    RuntimeBuilder::new_multi_thread()
-        .worker_threads(thread::available_parallelism().map_or(2, |n| n.get().clamp(2, 8)))
-        .thread_name("pinfold-server")
-        .enable_all()
-        .build()
-        .map_err(ServerError::Thread)
+/// The threads that serve the server's connections.
+struct Runtimes {
+    /// The runtime for the other servers, or `None` on a standalone server. If they shared the
+    /// clients' threads, slow requests would delay the heartbeats.
+    peers: Option<Runtime>,
+    clients: Runtime,
+}
+
+impl Runtimes {
+    fn new(config: &Config) -> Result<Runtimes, ServerError> {
+        let build = |name: &str, threads: usize| {
+            let mut builder = RuntimeBuilder::new_multi_thread();
+            builder.worker_threads(threads).thread_name(name).enable_all();
+            builder.build().map_err(ServerError::Thread)
+        };
+        let threads = thread::available_parallelism().map_or(2, |n| n.get().clamp(2, 8));
+        let peers = config.is_distributed().then(|| build("pinfold-peers", threads.div_ceil(4)));
+        Ok(Runtimes { peers: peers.transpose()?, clients: build("pinfold-server", threads)? })
+    }
 }

@@ -28,7 +28,8 @@ use pinfold_storage::{FileSystem, LogOptions, OsFileSystem};
 use rustix::net::{self, sockopt};
 use socket2::{Domain, Type};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use crate::error::ServerError;
@@ -66,6 +67,12 @@ pub trait World: fmt::Debug + Send + Sync {
     /// Opens a connection to `host:port`.
     fn connect<'a>(&'a self, address: &'a str) -> Outgoing<'a>;
 
+    /// Returns the time that it takes to look up a host name, or `None` if it takes no time.
+    #[doc(hidden)]
+    fn lookup_time(&self) -> Option<Duration> {
+        None
+    }
+
     /// Listens on `host:port`.
     ///
     /// # Errors
@@ -81,6 +88,11 @@ pub trait World: fmt::Debug + Send + Sync {
 
     /// Runs a slow job in the background.
     fn run(&self, work: Box<dyn FnOnce() + Send>);
+
+    /// Called with `true` before the pipeline runs, and with `false` when it yields. Disk operations
+    /// in between block the pipeline.
+    #[doc(hidden)]
+    fn pipeline_runs(&self, _is_running: bool) {}
 
     /// Called when the server `id` becomes the leader for `term`.
     fn leads(&self, id: NodeId, term: u64);
@@ -113,6 +125,8 @@ pub struct Environment {
     /// The options that control how the log is split into segments.
     pub log: LogOptions,
     pub(crate) controls: Arc<Controls>,
+    /// The runtime for the connections between servers, unless they share that of the clients.
+    pub(crate) peer_runtime: Option<Handle>,
 }
 
 /// The faults that a test has injected. They persist across a simulated crash.
@@ -126,14 +140,14 @@ pub(crate) struct Controls {
 impl Default for Environment {
     fn default() -> Environment {
         let (fs, log) = (Arc::new(OsFileSystem), LogOptions::default());
-        Environment { world: None, fs, log, controls: Arc::default() }
+        Environment { world: None, fs, log, controls: Arc::default(), peer_runtime: None }
     }
 }
 
 impl Environment {
     /// Creates a simulated environment.
     pub fn of(world: Arc<dyn World>, fs: Arc<dyn FileSystem>, log: LogOptions) -> Environment {
-        Environment { world: Some(world), fs, log, controls: Arc::default() }
+        Environment { world: Some(world), fs, log, ..Environment::default() }
     }
 
     pub(crate) fn wall_ms(&self) -> i64 {
@@ -160,20 +174,38 @@ impl Environment {
         Ok(u64::from_le_bytes(bytes))
     }
 
-    /// Opens a connection to `host:port`.
+    /// Returns the runtime for the connections between servers. Must be called from within a Tokio
+    /// runtime.
+    pub(crate) fn peer_runtime(&self) -> Handle {
+        self.peer_runtime.clone().unwrap_or_else(Handle::current)
+    }
+
+    /// Resolves `host:port`. Only the system's resolver limits the time that this takes.
+    pub(crate) async fn look_up(&self, address: &str) -> io::Result<Resolved> {
+        if let Some(duration) = self.observer().and_then(World::lookup_time) {
+            tokio::time::sleep(duration).await;
+        }
+        let found = match &self.world {
+            Some(_) => Vec::new(),
+            None => lookup_host(&*with_interface_index(address)?).await?.collect(),
+        };
+        Ok(Resolved { address: address.to_owned(), found })
+    }
+
+    /// Opens a connection to the first address that accepts one.
     ///
     /// If `ack_timeout` is set, the connection fails when sent data remains unacknowledged for that
     /// long. Closing it then also discards its unsent data, which would otherwise arrive after an
     /// outage, when it is stale.
     pub(crate) async fn connect(
         &self,
-        address: &str,
+        Resolved { address, found }: &Resolved,
         ack_timeout: Option<Duration>,
     ) -> io::Result<Socket> {
         match &self.world {
             Some(world) => world.connect(address).await.map(Socket::Boxed),
             None => {
-                let stream = TcpStream::connect(&*with_interface_index(address)?).await?;
+                let stream = TcpStream::connect(&found[..]).await?;
                 stream.set_nodelay(true)?;
                 enable_keepalive(&stream);
                 if let Some(ack_timeout) = ack_timeout {
@@ -310,6 +342,13 @@ impl Environment {
         cfg!(feature = "simulation")
             && self.world.as_ref().is_some_and(|world| world.is_planted(fault))
     }
+}
+
+/// A `host:port`, and the socket addresses that it stands for outside of a simulation.
+#[derive(Debug)]
+pub(crate) struct Resolved {
+    address: String,
+    found: Vec<SocketAddr>,
 }
 
 /// A monotonic clock that counts milliseconds since the server started.
@@ -551,7 +590,7 @@ mod tests {
         let port = listener.address().unwrap().rsplit_once(':').unwrap().1.to_owned();
         let address = format!("[::1%{loopback}]:{port}");
         assert!(!environment.is_unresolvable(&address));
-        environment.connect(&address, None).await.unwrap();
+        environment.connect(&environment.look_up(&address).await.unwrap(), None).await.unwrap();
         let error = environment.bind("[::1%missing0]:0").unwrap_err().to_string();
         assert!(error.contains("no network interface named missing0"), "{error}");
     }

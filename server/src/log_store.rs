@@ -14,6 +14,8 @@ mod startup;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use pinfold_replication::{
@@ -62,6 +64,8 @@ pub struct DiskLog {
     newest: Option<SnapshotMeta>,
     applied: u64,
     syncs: Arc<Quantiles>,
+    // The duration of the longest log sync since `take_longest_sync` was called.
+    longest_sync: Duration,
     has_seen_election: Arc<AtomicBool>,
     environment: Environment,
 }
@@ -114,6 +118,16 @@ impl DiskLog {
         DiskLog::open_in(dir, &cluster_info, &environment, Arc::default(), usize::MAX, |reader| {
             reader
         })
+    }
+
+    /// Returns the duration of the longest log sync since the previous call.
+    pub(crate) fn take_longest_sync(&mut self) -> Duration {
+        std::mem::take(&mut self.longest_sync)
+    }
+
+    fn record_sync(&mut self, took: Duration) {
+        self.syncs.add_durations(took, 1);
+        self.longest_sync = self.longest_sync.max(took);
     }
 
     fn save(&mut self, saved: Saved) -> Result<(), StoreError> {
@@ -239,6 +253,10 @@ impl LogStore for DiskLog {
         self.log.begin_sync();
     }
 
+    fn poll_sync(&mut self, context: &mut Context<'_>) -> Poll<Result<(), StoreError>> {
+        self.log.poll_sync(context).map_ok(|took| self.record_sync(took)).map_err(classify)
+    }
+
     fn sync(&mut self) -> Result<(), StoreError> {
         let environment = &self.environment;
         if environment.is_planted(Fault::AckBeforeFsync)
@@ -247,7 +265,7 @@ impl LogStore for DiskLog {
             return Ok(());
         }
         let took = self.log.sync().map_err(classify)?;
-        self.syncs.add_durations(took, 1);
+        self.record_sync(took);
         Ok(())
     }
 

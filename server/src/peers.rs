@@ -6,7 +6,8 @@
 //! heartbeats, votes, acknowledgements and session reports never wait behind a large write.
 //!
 //! If either connection fails, the link closes both and keeps trying to reconnect for as long as
-//! the server runs. Each attempt resolves the host name again.
+//! the server runs. Each attempt resolves the host name again. The links run on their own threads,
+//! so that busy clients cannot delay a heartbeat.
 //!
 //! Frames can be lost when a link fails, and the sender is responsible for retrying. The consensus
 //! protocol retransmits its own messages. The pipeline resends forwarded entries once the link has

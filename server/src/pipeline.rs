@@ -27,7 +27,9 @@ mod snapshots;
 mod static_members;
 mod timers;
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use pinfold_replication::{Consensus, EntryKind, Error as ConsensusError, NodeId, RaftNode};
 use pinfold_state::{Body, Entry};
@@ -145,14 +147,8 @@ impl Pipeline {
         while !self.may_stop() {
             // Messages that arrived during the disk write form the next batch.
             self.drain_inbox()?;
-            self.persist()?;
-            if !self.has_work() {
-                match timeout_at(self.next_wake(), self.inbox.recv()).await {
-                    Ok(Some(message)) => self.handle_message(message)?,
-                    Ok(None) => return Ok(()),
-                    Err(_) => {}
-                }
-            }
+            let waiting = timeout_at(self.next_wake(), poll_fn(|context| self.poll_work(context)));
+            waiting.await.unwrap_or(Ok(()))?;
             self.drain_inbox()?;
             self.run_timers()?;
             self.maintain_files().await?;
@@ -160,7 +156,20 @@ impl Pipeline {
             self.run_batch()?;
             self.advance_handover();
         }
-        self.persist()
+        Ok(self.consensus.persist(&mut |outgoing| self.transport.send_consensus(outgoing))?)
+    }
+
+    /// Completes the pending log sync, and polls until there is work or a message. If the disk is
+    /// slow, the sync may still be running then.
+    fn poll_work(&mut self, context: &mut Context<'_>) -> Poll<Result<(), ServerError>> {
+        let mut send = |outgoing| self.transport.send_consensus(outgoing);
+        self.consensus.poll_persist(context, &mut send)?;
+        if !self.has_work()
+            && let Some(message) = ready!(self.inbox.poll_recv(context))
+        {
+            self.handle_message(message)?;
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// Shuts down the pipeline and closes the consensus layer and its files.
@@ -284,11 +293,6 @@ impl Pipeline {
             // The acceptor writes these frames to disk and does not pass them on.
             Frame::SnapshotStart(_) | Frame::SnapshotBlock(_) => Ok(()),
         }
-    }
-
-    fn persist(&mut self) -> Result<(), ServerError> {
-        let transport = &self.transport;
-        Ok(self.consensus.persist(&mut |outgoing| transport.send_consensus(outgoing))?)
     }
 
     /// Proposes the pending writes, and applies previously committed entries while the disk syncs

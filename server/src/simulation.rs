@@ -1,5 +1,6 @@
 //! Runs a server as a task in a simulation instead of on its own threads.
 
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 
 use pinfold_replication::NodeId;
@@ -55,7 +56,7 @@ async fn run(
     stop: Boxed<()>,
     mut may_run: watch::Receiver<bool>,
 ) -> Result<(), ServerError> {
-    let bootstrap = Bootstrap::begin(config, environment)?;
+    let bootstrap = Bootstrap::begin(config, environment.clone())?;
     let sender = bootstrap.shared.pipeline();
     tokio::spawn(async move {
         stop.await;
@@ -63,7 +64,13 @@ async fn run(
     });
     let Recovered { mut pipeline, directory, .. } = bootstrap.start().await?;
     let ended = {
-        let mut running = pin!(pipeline.run());
+        let mut run = pin!(pipeline.run());
+        let mut running = poll_fn(|context| {
+            environment.observer().inspect(|world| world.pipeline_runs(true));
+            let polled = run.as_mut().poll(context);
+            environment.observer().inspect(|world| world.pipeline_runs(false));
+            polled
+        });
         loop {
             let is_running = *may_run.borrow_and_update();
             tokio::select! {

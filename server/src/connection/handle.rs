@@ -22,7 +22,7 @@ use crate::connection::session_clock::Activity;
 use crate::lock::lock;
 use crate::statistics::{Statistics, Traffic};
 use output::{Buffer, MAX_INLINE_BYTES};
-pub(crate) use output::{Output, Sink, Writer};
+pub(crate) use output::{Output, Sink, Writer, write_now};
 
 /// The estimated size of a read response in bytes, used until an actual size is known.
 const INITIAL_RESPONSE_ESTIMATE: usize = 16 << 10;

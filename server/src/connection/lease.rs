@@ -7,6 +7,9 @@
 //!
 //! A reply is therefore never older than [`LEASE`], and a leader knows that a server stops
 //! answering within [`LEASE`] of its last report.
+//!
+//! While the lease has lapsed, a connection waits for up to half of its session timeout. No leader
+//! can have expired the session by then, and its client still has time to move to another server.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -28,8 +31,7 @@ pub(crate) struct Lease {
     /// The clock of a simulated server.
     virtual_clock: Option<ServerClock>,
     until_ms: AtomicI64,
-    /// How long clients wait for a renewal after the lease has ended. This is shorter than any
-    /// session, so no leader can have expired their sessions yet.
+    /// The time after its end at which the lease counts as lost.
     grace_ms: i64,
     renewed: Notify,
 }
@@ -67,9 +69,15 @@ impl Lease {
         self.remaining_ms() > 0
     }
 
-    /// Returns `true` if the lease ended so long ago that the clients must be disconnected.
+    /// Returns `true` if the lease ended so long ago that the server must give up its role.
     pub(crate) fn is_lost(&self) -> bool {
         self.remaining_ms() + self.grace_ms <= 0
+    }
+
+    /// Returns `true` if the lease ended so long ago that a connection with this session timeout
+    /// must be closed.
+    pub(crate) fn is_overdue(&self, timeout_ms: i32) -> bool {
+        self.remaining_ms() + max_wait_ms(timeout_ms) <= 0
     }
 
     /// Extends the lease after a round trip that started at `sent_ms`.
@@ -78,12 +86,13 @@ impl Lease {
         self.renewed.notify_waiters();
     }
 
-    /// Waits until the lease is held or lost, and returns `true` if it is held.
-    pub(crate) async fn wait(&self) -> bool {
+    /// Waits until the lease is held, or [overdue](Self::is_overdue) for this session timeout.
+    /// Returns `true` if it is held.
+    pub(crate) async fn wait(&self, timeout_ms: i32) -> bool {
         loop {
             let renewed = self.renewed.notified();
             let remaining_ms = self.remaining_ms();
-            let Ok(wait_ms @ 1..) = u64::try_from(remaining_ms + self.grace_ms) else {
+            let Ok(wait_ms @ 1..) = u64::try_from(remaining_ms + max_wait_ms(timeout_ms)) else {
                 return false;
             };
             if remaining_ms > 0 {
@@ -92,6 +101,10 @@ impl Lease {
             let _ = timeout(Duration::from_millis(wait_ms), renewed).await;
         }
     }
+}
+
+fn max_wait_ms(session_timeout_ms: i32) -> i64 {
+    i64::from(session_timeout_ms) / 2
 }
 
 #[cfg(test)]
@@ -113,9 +126,14 @@ mod tests {
         assert!(lease.is_held());
         advance(Duration::from_millis(1)).await;
         assert!(!lease.is_held() && !lease.is_lost());
-        assert!(!lease.wait().await);
-        assert!(lease.is_lost());
-        assert_eq!(lease.now_ms(), 3000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connection_waits_for_half_of_its_session_timeout() {
+        let lease = lease();
+        assert!(!lease.wait(4000).await);
+        assert_eq!(lease.now_ms(), 2000);
+        assert!(lease.is_lost() && lease.is_overdue(4000) && !lease.is_overdue(4002));
     }
 
     #[tokio::test(start_paused = true)]
@@ -125,7 +143,7 @@ mod tests {
             sleep(Duration::from_millis(300)).await;
             lease.renew(250);
         };
-        assert!(tokio::join!(lease.wait(), renew).0);
+        assert!(tokio::join!(lease.wait(4000), renew).0);
         assert_eq!(lease.now_ms(), 300);
     }
 }

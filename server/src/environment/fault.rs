@@ -46,4 +46,19 @@ pub enum Fault {
     StallRestartsTimeouts,
     /// A handshake is applied even if its session has moved since.
     LateHandshake,
+    /// A lapsed lease closes all connections, whatever their session timeouts.
+    #[doc(hidden)]
+    EarlyDisconnect,
+    /// The pipeline waits for every sync, however slow the disk is.
+    #[doc(hidden)]
+    BlockingSyncs,
+    /// The election timeout is not extended when disks are slow.
+    #[doc(hidden)]
+    FixedElectionTimeout,
+    /// A server that has lost its disk follows a leader that no other server confirms.
+    #[doc(hidden)]
+    UnconfirmedLeader,
+    /// An election restarts all session timeouts.
+    #[doc(hidden)]
+    ElectionRestartsTimeouts,
 }

@@ -120,8 +120,12 @@ impl<'a, R: AsyncRead + Unpin> Input<'a, R> {
                     Flow::Incomplete => {}
                     Flow::Yield => tokio::task::yield_now().await,
                     Flow::Backlogged => self.wait_for_capacity().await,
-                    Flow::NoLease if Box::pin(self.shared.lease.wait()).await => {}
-                    Flow::NoLease | Flow::Close => break,
+                    Flow::NoLease => {
+                        if !Box::pin(self.shared.lease.wait(self.connection.timeout_ms())).await {
+                            break;
+                        }
+                    }
+                    Flow::Close => break,
                 }
             }
         }

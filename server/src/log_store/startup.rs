@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_replication::{HardState, Membership, SnapshotMeta, StoreError};
@@ -107,6 +108,7 @@ impl DiskLog {
             newest,
             applied: base.index,
             syncs,
+            longest_sync: Duration::ZERO,
             has_seen_election: has_seen_election.clone(),
             environment: environment.clone(),
         };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio_rustls::TlsConnector;
 
 use crate::config::{Member, PeerTls};
-use crate::environment::{Environment, Socket};
+use crate::environment::{Environment, Resolved, Socket};
 use crate::error::ServerError;
 use crate::security::tls::{self, Reloading, TlsFailure, TlsServer, begins_with_tls};
 use crate::statistics::DistinctLog;
@@ -19,6 +19,13 @@ pub(crate) struct Connector {
     /// The longest time that it takes to detect an unresponsive leader.
     pub(crate) leader_timeout: Duration,
     security: Option<Arc<PeerSecurity>>,
+}
+
+/// A peer whose host name has been looked up.
+#[derive(Debug)]
+pub(crate) struct Destination {
+    peer: Member,
+    address: Resolved,
 }
 
 /// The client and server TLS configurations for peer connections.
@@ -62,16 +69,25 @@ impl Connector {
         self.security.as_ref().map(|security| &security.acceptor)
     }
 
-    /// Connects to a peer. See [`Environment::connect`] for the meaning of `ack_timeout`.
-    pub(crate) async fn connect(
-        &self,
-        peer: &Member,
-        ack_timeout: Option<Duration>,
-    ) -> io::Result<Socket> {
+    /// Looks up the host name of a peer.
+    ///
+    /// This must not count towards a time limit for connecting. While one of several name servers
+    /// is down, every lookup takes seconds and then succeeds.
+    pub(crate) async fn resolve(&self, peer: &Member) -> io::Result<Destination> {
         if let Some(security) = &self.security {
             security.acceptor.allow_host(&peer.host);
         }
-        let socket = self.environment.connect(&peer.peer_address(), ack_timeout).await?;
+        let address = self.environment.look_up(&peer.peer_address()).await?;
+        Ok(Destination { peer: peer.clone(), address })
+    }
+
+    /// Connects to a peer. See [`Environment::connect`] for the meaning of `ack_timeout`.
+    pub(crate) async fn connect(
+        &self,
+        Destination { peer, address }: &Destination,
+        ack_timeout: Option<Duration>,
+    ) -> io::Result<Socket> {
+        let socket = self.environment.connect(address, ack_timeout).await?;
         let security = self.security.as_ref().filter(|security| security.settings.enabled);
         match (socket, security) {
             (Socket::Tcp(stream), Some(security)) => {
@@ -160,7 +176,8 @@ mod tests {
             client: None,
         };
         let accepted = async { called.accept(listener.accept().await?.0).await };
-        let ends = tokio::join!(caller.connect(&peer, None), accepted);
+        let destination = caller.resolve(&peer).await.unwrap();
+        let ends = tokio::join!(caller.connect(&destination, None), accepted);
         let message =
             |end: io::Result<Socket>| end.map_or_else(|e| e.to_string(), |_| String::new());
         [message(ends.0), message(ends.1)]

@@ -29,6 +29,7 @@ use crate::environment::Fault;
 use crate::log_store::ClusterInfo;
 use crate::peers::acceptor::Acceptor;
 use crate::peers::cluster_status::CONSENT_TIMEOUT;
+use crate::peers::connector::Destination;
 use crate::peers::hello::{Caller, Hello, HelloResponse};
 use crate::statistics::RepeatedWarning;
 
@@ -43,6 +44,8 @@ struct Discovery<'a> {
     acceptor: &'a Acceptor,
     /// The ID and addresses of each peer.
     others: Vec<(NodeId, Vec<Member>)>,
+    /// The addresses of each peer, as resolved for the current round.
+    destinations: Vec<(NodeId, Vec<Destination>)>,
     /// The cluster to create if this server bootstraps the ensemble.
     own: ClusterInfo,
     run_id: u32,
@@ -86,6 +89,7 @@ pub(crate) async fn discover(
     let mut discovery = Discovery {
         acceptor,
         others: others.map(|member| (member.id, member.places())).collect(),
+        destinations: Vec::new(),
         own: ClusterInfo { cluster: new_cluster, initial_members, joined_late: false },
         run_id: (new_cluster as u32).max(1),
         needs_all_voters: config.storage.bootstrap_needs_all_voters,
@@ -121,6 +125,7 @@ impl Discovery<'_> {
         let new_servers = BTreeSet::from([id]);
         let mut round = Round { new_servers, has_silent_peer: false, has_data: false };
         let (mut invitation, mut existing) = (None, None);
+        self.resolve_peers().await;
         let responses = self.call(|_| true, false).await;
         let mut elected = Vec::new();
         for (peer, response) in responses {
@@ -160,6 +165,21 @@ impl Discovery<'_> {
             (None, existing) => {
                 Err(Round { has_data: round.has_data || existing.is_some(), ..round })
             }
+        }
+    }
+
+    /// Looks up the host names of all peers, so that no time limit of this round includes a lookup.
+    async fn resolve_peers(&mut self) {
+        let connector = &self.acceptor.connector;
+        let lookups = self.others.iter().map(|(peer, endpoints)| async move {
+            (*peer, join_all(endpoints.iter().map(|endpoint| connector.resolve(endpoint))).await)
+        });
+        self.destinations.clear();
+        for (peer, lookups) in join_all(lookups).await {
+            if let [Err(error)] = &lookups[..] {
+                self.log_unreachable(peer, error);
+            }
+            self.destinations.push((peer, lookups.into_iter().flatten().collect()));
         }
     }
 
@@ -250,12 +270,12 @@ impl Discovery<'_> {
         wants_bootstrap: bool,
     ) -> Vec<(NodeId, PollResult)> {
         let caller = Caller::New { run_id: self.run_id, wants_bootstrap };
-        let selected = self.others.iter().filter(|(peer, _)| should_poll(*peer));
-        let calls = selected.map(|(peer, endpoints)| async move {
+        let selected = self.destinations.iter().filter(|(peer, _)| should_poll(*peer));
+        let calls = selected.map(|(peer, destinations)| async move {
             let hello = Hello { caller, from: self.acceptor.id, to: *peer };
-            let mut last = Err(io::Error::other("the peer has no address"));
-            for endpoint in endpoints {
-                last = call(self.acceptor, hello, endpoint).await;
+            let mut last = Err(io::Error::other("the peer has no address that resolves"));
+            for destination in destinations {
+                last = call(self.acceptor, hello, destination).await;
                 if matches!(last, Ok(Ok(_))) {
                     break;
                 }
@@ -286,9 +306,9 @@ fn choose_ensemble(peers: &[(NodeId, ClusterInfo)]) -> Option<&ClusterInfo> {
 /// error means that the peer did not respond properly.
 type PollResult = io::Result<io::Result<HelloResponse>>;
 
-async fn call(acceptor: &Acceptor, hello: Hello, endpoint: &Member) -> PollResult {
+async fn call(acceptor: &Acceptor, hello: Hello, destination: &Destination) -> PollResult {
     let timed_out = || io::Error::new(io::ErrorKind::TimedOut, "timed out");
-    let connecting = timeout(POLL_TIMEOUT, acceptor.connector.connect(endpoint, None)).await;
+    let connecting = timeout(POLL_TIMEOUT, acceptor.connector.connect(destination, None)).await;
     let mut socket = connecting.unwrap_or_else(|_| Err(timed_out()))?;
     let exchange = async {
         hello.send(&mut socket).await?;

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::future::try_join;
 use pinfold_replication::NodeId;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
@@ -13,11 +14,11 @@ use crate::config::Member;
 use crate::environment::Socket;
 use crate::lock::lock;
 use crate::message::{Capabilities, Message};
-use crate::peers::connector::Connector;
+use crate::peers::connector::{Connector, Destination};
 use crate::peers::frame_queue::{FrameReceiver, FrameSender, frame_queue};
 use crate::peers::hello::{Hello, HelloResponse};
 
-/// The time limit for connecting to a peer and completing the handshake.
+/// The time limit for connecting to a peer and completing the handshake, after the name lookup.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay between connection attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -207,10 +208,8 @@ impl LinkTask {
     async fn connect(&mut self) -> Result<Connected, Vec<FailedAttempt>> {
         let endpoints = lock(&self.endpoints).clone();
         let mut failures: Vec<FailedAttempt> = Vec::new();
-        let limit = CONNECT_TIMEOUT.max(2 * self.connector.leader_timeout);
         for endpoint in &endpoints {
-            let connected = timeout(limit, self.connect_both(endpoint)).await;
-            match connected.unwrap_or(Err(ConnectError::TimedOut)) {
+            match self.connect_both(endpoint).await {
                 Ok(connected) => {
                     // We reached the peer at this address. Still, log a warning if another address
                     // of the peer belongs to a server in a different ensemble.
@@ -238,23 +237,25 @@ impl LinkTask {
     }
 
     async fn connect_both(&self, endpoint: &Member) -> Result<Connected, ConnectError> {
+        let destination = self.connector.resolve(endpoint).await?;
         // A follower must be able to both send to and receive from the leader. It should therefore
         // detect a send failure as quickly as a receive failure.
         let ack_timeout = self.connector.leader_timeout;
-        let ((control, capabilities), (data, _)) = tokio::try_join!(
-            biased;
-            self.connect_to(endpoint, ack_timeout),
-            self.connect_to(endpoint, self.connector.data_timeout()),
-        )?;
+        let both = try_join(
+            self.connect_to(&destination, ack_timeout),
+            self.connect_to(&destination, self.connector.data_timeout()),
+        );
+        let connected = timeout(CONNECT_TIMEOUT.max(2 * ack_timeout), both).await;
+        let ((control, capabilities), (data, _)) = connected.or(Err(ConnectError::TimedOut))??;
         Ok(Connected { control, data, capabilities })
     }
 
     async fn connect_to(
         &self,
-        endpoint: &Member,
+        destination: &Destination,
         ack_timeout: Duration,
     ) -> Result<(Socket, Capabilities), ConnectError> {
-        let mut socket = self.connector.connect(endpoint, Some(ack_timeout)).await?;
+        let mut socket = self.connector.connect(destination, Some(ack_timeout)).await?;
         self.hello.send(&mut socket).await?;
         match HelloResponse::receive(&mut socket).await? {
             HelloResponse::Welcome(capabilities) => Ok((socket, capabilities)),

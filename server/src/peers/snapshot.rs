@@ -38,7 +38,7 @@ pub(crate) async fn send(
     let opened = connector.environment.offload(move || store.open_checked(id)).await?;
     let unreadable = |error| io::Error::other(suspects.report_snapshot(id, error));
     let reader = opened.map_err(unreadable)?;
-    let mut socket = connector.connect(&peer, None).await?;
+    let mut socket = connector.connect(&connector.resolve(&peer).await?, None).await?;
     hello.send(&mut socket).await?;
     let response = timeout(STALL_TIMEOUT, HelloResponse::receive(&mut socket)).await??;
     if !matches!(response, HelloResponse::Welcome(_)) {

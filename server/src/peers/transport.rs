@@ -58,7 +58,7 @@ impl Transport {
             snapshot_bytes_per_second: config.snapshot_bytes_per_second,
             pipeline: pipeline.clone(),
             connector: connector.clone(),
-            runtime: Handle::current(),
+            runtime: connector.environment.peer_runtime(),
         }
     }
 

@@ -238,7 +238,7 @@ impl Pipeline {
     }
 
     /// Returns `true` if `id` is this server or a peer with a working link.
-    fn reaches(&self, id: NodeId) -> bool {
+    pub(super) fn reaches(&self, id: NodeId) -> bool {
         id == self.consensus.id() || lock(&self.shared.reachable).contains(&id)
     }
 

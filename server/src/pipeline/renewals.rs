@@ -1,5 +1,5 @@
-//! Renews this server's [lease](crate::connection::Lease), and disconnects its clients once the
-//! lease is lost.
+//! Renews this server's [lease](crate::connection::Lease), and disconnects its clients if that
+//! takes too long.
 //!
 //! A renewal is a report of the connected sessions, followed on the same connection by a read index
 //! request. Its answer shows that the report has arrived. The lease is extended once the log has
@@ -63,6 +63,11 @@ impl Renewals {
         self.pending.retain(|renewal| renewal.index.is_some());
     }
 
+    /// Returns `true` if this server's writes do not reach the leader.
+    fn is_stuck(&self) -> bool {
+        self.oldest.as_ref().is_some_and(|oldest| oldest.is_stuck)
+    }
+
     /// Removes the renewals up to the latest complete one, and returns the time of its report.
     fn take_complete(&mut self, applied: u64) -> Option<i64> {
         let at =
@@ -116,7 +121,7 @@ impl Pipeline {
     /// Extends the lease if a renewal has completed.
     pub(super) fn complete_renewals(&mut self) {
         if let Some(sent_ms) = self.renewals.take_complete(self.log.index()) {
-            // If the lease was lost in between, the leader may be expiring the connected sessions.
+            // After a long lapse, the leader may be expiring the connected sessions.
             self.check_lease();
             self.extend_lease(sent_ms);
         }
@@ -130,23 +135,38 @@ impl Pipeline {
         self.shared.lease.renew(sent_ms);
     }
 
-    /// Disconnects all clients if the lease is lost, so that they move to another server before
-    /// their sessions expire.
+    /// Stops serving if the lease is lost, and closes the connections that cannot wait any longer.
+    ///
+    /// A server that cannot reach a majority, or whose writes are stuck, closes all of them,
+    /// because its clients gain nothing by waiting.
     pub(super) fn check_lease(&mut self) {
-        if self.shared.lease.is_lost() && self.shared.stop_serving() {
-            let reason = match self.proposals.route() {
-                Route::Closed => "there is no leader",
-                _ if self.renewals.oldest.as_ref().is_some_and(|oldest| oldest.is_stuck) => {
-                    "this server's writes do not reach the leader"
-                }
-                _ if self.renewals.pending.iter().any(|renewal| renewal.index.is_some()) => {
-                    "this server lags behind the leader"
-                }
-                _ => "this server stood still, or a majority has not confirmed the leader",
-            };
-            tracing::warn!("the lease has ended because {reason}; disconnecting all clients");
-            self.sessions.restart_connected(self.shared.clock.now_ms());
-            self.shared.connections.kill_all();
+        let (shared, lease) = (&self.shared, &self.shared.lease);
+        if !lease.is_lost() {
+            return;
+        }
+        if shared.stop_serving() {
+            tracing::warn!("the lease has ended because {}; not serving clients", self.diagnose());
+            let connections = shared.connections.all();
+            connections.iter().filter(|it| it.session().is_none()).for_each(|it| it.kill());
+        }
+        let voters = &self.log.membership().voters;
+        let closes_all = 2 * voters.iter().filter(|id| self.reaches(**id)).count() <= voters.len()
+            || self.renewals.is_stuck()
+            || shared.environment.is_planted(Fault::EarlyDisconnect);
+        self.sessions.disconnect(shared.clock.now_ms(), |connection| {
+            closes_all || lease.is_overdue(connection.timeout_ms())
+        });
+    }
+
+    /// Returns the likely reason for which the lease was not renewed.
+    fn diagnose(&self) -> &'static str {
+        match self.proposals.route() {
+            Route::Closed => "there is no leader",
+            _ if self.renewals.is_stuck() => "this server's writes do not reach the leader",
+            _ if self.renewals.pending.iter().any(|renewal| renewal.index.is_some()) => {
+                "this server lags behind the leader"
+            }
+            _ => "this server stood still, or a majority has not confirmed the leader",
         }
     }
 }

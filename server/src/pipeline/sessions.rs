@@ -85,10 +85,17 @@ impl Sessions {
         self.clock.record_report(sessions, is_complete, now_ms);
     }
 
-    /// Restarts the timeouts of the connected sessions, whose clients are about to be disconnected
-    /// through no fault of their own.
-    pub(super) fn restart_connected(&self, now_ms: i64) {
-        self.attached.values().for_each(|connection| _ = connection.touch(now_ms));
+    /// Closes the selected connections. Their clients are not at fault, so their timeouts restart.
+    pub(super) fn disconnect(&self, now_ms: i64, is_selected: impl Fn(&Connection) -> bool) {
+        for connection in self.attached.values().filter(|connection| is_selected(connection)) {
+            connection.touch(now_ms);
+            connection.kill();
+        }
+    }
+
+    /// Restarts the timeouts of all sessions. Only planted bugs do so.
+    pub(super) fn restart_timeouts(&self, now_ms: i64) {
+        self.clock.postpone(now_ms, now_ms);
     }
 
     /// Detaches a closed connection from its session.
@@ -287,8 +294,10 @@ impl Pipeline {
         }
         if late_ms > MIN_STALL_MS {
             tracing::warn!(late_ms, "the server was paused; extending all session timeouts");
-            let restarts = self.shared.environment.is_planted(Fault::StallRestartsTimeouts);
-            self.sessions.clock.postpone(if restarts { now_ms } else { late_ms }, now_ms);
+            self.sessions.clock.postpone(late_ms, now_ms);
+            if self.shared.environment.is_planted(Fault::StallRestartsTimeouts) {
+                self.sessions.restart_timeouts(now_ms);
+            }
         }
         self.expire(now_ms);
         if self.proposals.is_leading() {

@@ -18,11 +18,15 @@ use crate::pipeline::propose::Route;
 use crate::pipeline::renewals::RENEWAL_INTERVAL;
 use crate::shared::CONSENSUS_TICK;
 
-/// The maximum random delay before this server starts an election after the leader has exited. The
-/// delay makes a split vote less likely.
-const CAMPAIGN_SPREAD_MS: u64 = 150;
+/// The time between the campaigns of two voters after the leader has exited. They take turns in
+/// order to avoid a split vote.
+const CAMPAIGN_TURN: Duration = Duration::from_millis(40);
 /// The longest consensus tick of a standalone server.
 const STANDALONE_TICK: Duration = Duration::from_secs(1);
+/// The upper limit of the estimated sync time, which bounds the extension of the election timeout.
+const MAX_SYNC_TIME: Duration = Duration::from_secs(2);
+/// The estimated sync time shrinks by one part in this many per tick, so it halves in about 2 s.
+const SYNC_TIME_DECAY: u32 = 64;
 
 /// The deadlines of the periodic jobs, on the monotonic clock.
 #[derive(Debug)]
@@ -34,10 +38,12 @@ pub(super) struct Timers {
     collection: Instant,
     /// The time of the next renewal of the lease, or `None` on a standalone server.
     renewal: Option<Instant>,
-    /// The time at which to start an election. This field is set when the leader's process exits.
-    campaign: Option<Instant>,
+    /// The time at which to start an election, and the term whose leader has exited.
+    campaign: Option<(Instant, u64)>,
     /// The latest tick at which this server had a route to the leader.
     leader_seen: Instant,
+    /// A decaying maximum of the durations of log syncs.
+    sync_time: Duration,
 }
 
 impl Timers {
@@ -51,6 +57,7 @@ impl Timers {
             campaign: None,
             renewal: config.is_distributed().then_some(now),
             leader_seen: now,
+            sync_time: Duration::ZERO,
         }
     }
 
@@ -72,7 +79,8 @@ impl Pipeline {
             return Instant::now();
         }
         let next = self.timers.tick.min(self.timers.sessions).min(self.timers.collection);
-        [self.timers.campaign, self.timers.renewal].into_iter().flatten().fold(next, Instant::min)
+        let campaign = self.timers.campaign.map(|(at, _)| at);
+        [campaign, self.timers.renewal].into_iter().flatten().fold(next, Instant::min)
     }
 
     /// Runs the periodic jobs that are due.
@@ -86,6 +94,7 @@ impl Pipeline {
         self.shared.heartbeat(now);
         if now >= self.timers.tick {
             self.timers.tick = now + self.tick_interval();
+            self.estimate_sync_time();
             match self.postpones_election() {
                 true => self.campaign_after_listening(now)?,
                 false => self.consensus.tick(),
@@ -104,9 +113,11 @@ impl Pipeline {
             self.shared.data_limit.record(&self.shared.state());
             self.shared.data_limit.warn_if_near(self.shared.clock.at_ms(now));
         }
-        if self.timers.campaign.is_some_and(|at| now >= at) {
-            self.timers.campaign = None;
-            self.consensus.campaign()?;
+        if let Some((_, term)) = self.timers.campaign.take_if(|(at, _)| now >= *at) {
+            let status = self.consensus.status();
+            if status.term == term && status.leader.is_none() {
+                self.consensus.campaign()?;
+            }
         }
         if now >= self.timers.sessions {
             self.timers.sessions = now + self.timers.interval;
@@ -122,6 +133,22 @@ impl Pipeline {
             self.timers.collection = now + self.shared.config.collection_delay(count);
         }
         Ok(())
+    }
+
+    /// Tells the consensus layer how slow the disk is.
+    ///
+    /// A sync that hangs yields no measurement. The estimate then decays until the pipeline blocks
+    /// in that sync, and the other servers replace this one as the leader.
+    fn estimate_sync_time(&mut self) {
+        if !self.shared.config.is_distributed()
+            || self.shared.environment.is_planted(Fault::BlockingSyncs)
+        {
+            return;
+        }
+        let measured = self.consensus.store_mut().take_longest_sync().min(MAX_SYNC_TIME);
+        let estimate = &mut self.timers.sync_time;
+        *estimate = measured.max(*estimate - *estimate / SYNC_TIME_DECAY);
+        self.consensus.set_sync_ticks(estimate.div_duration_f64(CONSENSUS_TICK) as usize);
     }
 
     /// Returns the consensus tick interval. A standalone server sends no heartbeats, so it wakes up
@@ -141,8 +168,8 @@ impl Pipeline {
         let is_leader = role == Role::Leader;
         tracing::info!(?role, term = status.term, "role changed");
         self.proposals.begin_term(is_leader.then_some(status.term));
-        if status.leader.is_some() {
-            self.timers.campaign = None;
+        if self.shared.environment.is_planted(Fault::ElectionRestartsTimeouts) {
+            self.sessions.restart_timeouts(self.shared.clock.now_ms());
         }
         if is_leader {
             self.review_sessions();
@@ -163,10 +190,12 @@ impl Pipeline {
     /// election without waiting for the election timeout.
     pub(super) fn handle_peer_exit(&mut self, peer: NodeId) {
         self.consensus.report_unreachable(peer);
-        if self.consensus.status().leader == Some(peer) {
-            let random = self.shared.environment.random().unwrap_or_default();
-            let spread = random % CAMPAIGN_SPREAD_MS;
-            self.timers.campaign = Some(Instant::now() + Duration::from_millis(spread));
+        let status = self.consensus.status();
+        if status.leader == Some(peer) {
+            self.consensus.forget_leader();
+            let (own, voters) = (self.consensus.id(), &self.log.membership().voters);
+            let turn = voters.iter().filter(|id| **id <= own && **id != peer).count() as u32;
+            self.timers.campaign = Some((Instant::now() + CAMPAIGN_TURN * turn, status.term));
         }
     }
 

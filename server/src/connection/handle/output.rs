@@ -44,20 +44,19 @@ pub(crate) struct Sink {
     pub(crate) controls: Arc<Controls>,
 }
 
-impl Sink {
-    /// Writes as much as possible without blocking. Returns `true` if everything was written.
-    fn send(&mut self, bytes: &mut BytesMut) -> bool {
-        let mut context = Context::from_waker(Waker::noop());
-        while !bytes.is_empty() {
-            // Errors are ignored here. The connection's task retries the write and handles them.
-            match Pin::new(&mut self.socket).poll_write(&mut context, bytes) {
-                Poll::Ready(Ok(count)) if count > 0 => bytes.advance(count),
-                _ => return false,
-            }
+/// Writes as much as possible without blocking. Returns `true` if everything was written.
+///
+/// Errors are ignored. The task that owns the connection repeats the write and handles them.
+pub(crate) fn write_now(socket: &mut dyn Writer, bytes: &mut BytesMut) -> bool {
+    let mut context = Context::from_waker(Waker::noop());
+    while !bytes.is_empty() {
+        match Pin::new(&mut *socket).poll_write(&mut context, bytes) {
+            Poll::Ready(Ok(count)) if count > 0 => bytes.advance(count),
+            _ => return false,
         }
-        // The TLS layer may still have buffered data.
-        matches!(Pin::new(&mut self.socket).poll_flush(&mut context), Poll::Ready(Ok(())))
     }
+    // The TLS layer may still have buffered data.
+    matches!(Pin::new(socket).poll_flush(&mut context), Poll::Ready(Ok(())))
 }
 
 /// The output that has not been sent yet.
@@ -298,7 +297,7 @@ impl Connection {
             let Some(mut sink) = output.sink.take() else { return true };
             let mut bytes = output.take();
             drop(output);
-            let is_sent = sink.send(&mut bytes);
+            let is_sent = write_now(&mut *sink.socket, &mut bytes);
             output = lock(&self.output);
             output.return_sink(sink, bytes);
             output.is_unflushed |= !is_sent;

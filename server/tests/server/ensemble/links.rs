@@ -70,6 +70,24 @@ fn unheard_follower_stops_answering_before_its_session_expires() {
 }
 
 #[test]
+fn connection_waits_for_a_lapsed_lease_as_long_as_its_session_allows() {
+    let relayed = Relayed::start();
+    let connect = |timeout_ms| relayed.ensemble.open(relayed.follower, &handshake(timeout_ms));
+    let (mut patient, mut impatient) = (connect(60_000), connect(2000));
+    relayed.uplink().silence();
+    loop {
+        let (_, request) = impatient.encode(OpCode::Exists, &read("/"));
+        impatient.send_bytes(&request);
+        if impatient.reply().is_none() {
+            break;
+        }
+    }
+    patient.send(OpCode::Exists, &read("/"));
+    relayed.uplink().open();
+    assert_eq!(patient.reply().unwrap().err, 0);
+}
+
+#[test]
 fn write_that_takes_longer_than_an_election_timeout_commits_in_its_term() {
     let relayed = Relayed::start();
     let mut client = relayed.ensemble.open(relayed.leader, &handshake(60_000));
