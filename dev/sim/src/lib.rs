@@ -23,7 +23,7 @@
 //! model. The `checks` module contains the following:
 //!
 //! - `consensus`: Each term has at most one leader. All servers apply the same entries with the
-//!   same zxids and reach the same state. A slow link causes no election.
+//!   same zxids and reach the same state. Slow links and slow disks cause no election.
 //! - `writes`: Each acknowledged write appears in the log once, with the zxid and result from its
 //!   reply. It is ordered after every write that was acknowledged before it was sent. No reply
 //!   is older than a lease.

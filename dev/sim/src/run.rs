@@ -1,6 +1,7 @@
 //! The configuration, entry points and results of a single simulation run.
 
 use std::fmt;
+use std::time::Duration;
 
 use clap::ValueEnum;
 
@@ -16,6 +17,8 @@ pub(crate) const SPARES: u64 = 2;
 const MIN_FAULT_PERIOD_MS: u64 = 5000;
 /// The time reserved at the end of a run for the clients to close their recipes.
 pub(crate) const CLOSING_MS: u64 = 8000;
+/// The duration of a name lookup while one of several name servers is down.
+const SLOW_LOOKUP: Duration = Duration::from_secs(5);
 
 /// A combination of a workload and the kinds of faults to inject.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -109,6 +112,11 @@ impl RunConfig {
     /// Returns `true` if each server has clients that stay with it and keep syncing and reading.
     pub(crate) fn has_probes(&self) -> bool {
         self.scenario == Scenario::Requests && self.draw(3, &[false, true])
+    }
+
+    /// Returns the time that each server needs to look up a host name, if it is not negligible.
+    pub(crate) fn lookup_time(&self) -> Option<Duration> {
+        (self.scenario == Scenario::Lifecycle && self.seed % 8 == 7).then_some(SLOW_LOOKUP)
     }
 
     /// Returns the seed's choice for the parameter with this number. Only the two general scenarios

@@ -4,6 +4,7 @@ mod damage;
 mod delays;
 mod injection;
 mod recovery;
+mod slow_disks;
 
 use std::collections::BTreeMap;
 
@@ -65,9 +66,7 @@ pub(crate) struct Simulation {
     is_suspended: bool,
     /// The next damage to each server's files, keyed by server ID.
     planned_damage: BTreeMap<u64, PlannedDamage>,
-    /// The last log index as of the last review of the sessions, and the numbers of leaders,
-    /// crashes and membership changes at that time.
-    reviewed: (u64, (usize, u64, u64)),
+    review: delays::Review,
     /// The number of times a file was damaged or deleted.
     pub(crate) damaged_files: u64,
 }
@@ -99,7 +98,7 @@ impl Simulation {
             backup: None,
             is_suspended: false,
             planned_damage: BTreeMap::new(),
-            reviewed: Default::default(),
+            review: delays::Review::default(),
             damaged_files: 0,
         };
         for id in 1..=config.initial_servers() + SPARES {

@@ -4,3 +4,4 @@ pub(crate) mod operator;
 pub(crate) mod probes;
 pub(crate) mod recipes;
 pub(crate) mod requests;
+pub(crate) mod service;

@@ -91,6 +91,31 @@ fn planted_timing_bugs_are_caught() {
     }
 }
 
+/// Returns the seeds whose first fault is this variant of slow disks.
+fn slow_disk_seeds(variant: u64) -> impl Iterator<Item = u64> {
+    (4 + 8 * variant..600).step_by(8 * 7)
+}
+
+#[test]
+fn ensemble_keeps_serving_on_slow_disks() {
+    for seed in (0..7).flat_map(|variant| slow_disk_seeds(variant).next()) {
+        run(&RunConfig { seed, seconds: 40, ..REQUESTS }).unwrap_or_else(|it| panic!("{it}"));
+    }
+}
+
+#[test]
+fn planted_availability_bugs_are_caught() {
+    for (name, variant, expected) in [
+        ("blocking-syncs", 0, ""),
+        ("early-disconnect", 1, "an idle holder was disconnected"),
+        ("fixed-election-timeout", 2, "no write was acknowledged"),
+        ("election-restarts-timeouts", 3, "is still open"),
+    ] {
+        let config = RunConfig { seconds: 40, ..REQUESTS };
+        assert_caught_by(config, slow_disk_seeds(variant), name, expected);
+    }
+}
+
 #[test]
 fn recipes_keep_their_guarantees_under_faults() {
     let report = assert_passes(RECIPES, 2);
@@ -233,6 +258,12 @@ fn ensemble_survives_operator_changes() {
 }
 
 #[test]
+fn ensemble_forms_and_recovers_with_slow_name_lookups() {
+    let report = run(&RunConfig { seed: 7, ..LIFECYCLE }).unwrap_or_else(|it| panic!("{it}"));
+    assert!(report.crashes > 0, "{report:?}");
+}
+
+#[test]
 fn planted_lifecycle_bugs_are_caught() {
     assert_caught(LIFECYCLE, 40, "found-beside-data", "is up but stuck at entry 0");
     // Only the even seeds change the members. The ensemble splits, which shows as two leaders in
@@ -252,6 +283,7 @@ fn ensemble_survives_restored_wiped_and_old_disks() {
 fn planted_recovery_bugs_are_caught() {
     assert_caught(RECOVERY, 40, "commit-of-old-copy", " applied ");
     assert_caught(RECOVERY, 40, "lone-founder", "before other voters had joined");
+    assert_caught(RECOVERY, 40, "unconfirmed-leader", "applied a different entry");
 }
 
 #[test]

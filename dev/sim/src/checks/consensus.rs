@@ -47,11 +47,6 @@ impl Consensus {
         self.leaders.last_key_value().map_or(0, |(_, server)| *server)
     }
 
-    /// Returns the number of terms that had a leader.
-    pub(crate) fn terms(&self) -> usize {
-        self.leaders.len()
-    }
-
     /// Records a fault. `keeps_leader` is `true` if the fault is no reason for an election.
     pub(crate) fn on_fault(&mut self, keeps_leader: bool) {
         *self.keeps_leader.get_or_insert(true) &= keeps_leader;

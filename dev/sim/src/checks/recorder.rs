@@ -19,6 +19,7 @@ use crate::checks::Checks;
 use crate::checks::reads::ReadReply;
 use crate::checks::watches::Watches;
 use crate::checks::writes::check_sync;
+use crate::world::network::HostId;
 
 const FRAMES: FrameDecoder = FrameDecoder { max: 64 << 20 };
 
@@ -194,12 +195,12 @@ impl Recorder {
         history.connections.insert(number, connection);
     }
 
-    /// Records that a server has read bytes from the client's `connection`.
-    pub(crate) fn on_read_by_server(&self, connection: u64, now_ms: u64) {
+    /// Records that `server` has read bytes from the client's `connection`.
+    pub(crate) fn on_read_by_server(&self, server: HostId, connection: u64, now_ms: u64) {
         let History { checks, sessions, .. } = &mut *self.history();
         if let Some((session, has_read)) = sessions.get_mut(&connection) {
             let is_handshake = !std::mem::replace(has_read, true);
-            checks.sessions.on_read(*session, connection, is_handshake, now_ms);
+            checks.sessions.on_read(*session, (server, connection), is_handshake, now_ms);
         }
     }
 

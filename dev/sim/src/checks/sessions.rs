@@ -1,13 +1,16 @@
 //! Checks session expiry and the lifetime of ephemeral znodes.
 //!
 //! If a server answers a request that was sent at time t, the session must not expire before t plus
-//! its timeout, less the margin of the recipes' guard. An idle session must expire, and a live one
-//! must never be reported as expired or lose its connection to an abandoned handshake. Ending a
-//! session must delete all of its ephemeral znodes and nothing else.
+//! its timeout, less the margin of the recipes' guard. An idle session must expire, and an election
+//! must not restart its timeout while its own server is healthy. A live session must never be
+//! reported as expired or lose its connection to an abandoned handshake. Ending a session must
+//! delete all of its ephemeral znodes and nothing else.
 
 use std::collections::BTreeMap;
 
 use pinfold_state::{Body, Entry};
+
+use crate::world::network::HostId;
 
 /// How long an idle session may stay open after its timeout has elapsed. This covers a lease, and
 /// the intervals of the servers' periodic checks.
@@ -23,6 +26,8 @@ struct Session {
     answered_ms: Option<u64>,
     /// For how long the ensemble has been working since a server last heard from the client.
     idle_ms: u64,
+    /// The server that times the session, or `None` if that may be left to the leader.
+    server: Option<HostId>,
     /// The connection that the client is using, and the time at which it sent that handshake.
     connection: Option<(u64, u64)>,
     /// The latest handshakes that resume the session, each as its connection and the time at which
@@ -58,7 +63,7 @@ impl Sessions {
     /// Records that the log opened session `id` with the given timeout.
     pub(crate) fn on_opened(&mut self, id: i64, timeout_ms: u64) {
         let session = self.by_id.entry(id).or_default();
-        (session.timeout_ms, session.idle_ms) = (timeout_ms, 0);
+        (session.timeout_ms, session.idle_ms, session.server) = (timeout_ms, 0, None);
     }
 
     /// Checks that the log did not move session `id` away from a connection that its client uses.
@@ -94,10 +99,17 @@ impl Sessions {
         session.check_expiry(id)
     }
 
-    /// Records that a server has read from `connection`, which belongs to session `id`.
-    pub(crate) fn on_read(&mut self, id: i64, connection: u64, is_handshake: bool, now_ms: u64) {
+    /// Records that `server` has read from `connection`, which belongs to session `id`.
+    pub(crate) fn on_read(
+        &mut self,
+        id: i64,
+        (server, connection): (HostId, u64),
+        is_handshake: bool,
+        now_ms: u64,
+    ) {
         let session = self.by_id.entry(id).or_default();
-        session.idle_ms = 0;
+        let is_current = session.connection.is_some_and(|(current, _)| current == connection);
+        (session.idle_ms, session.server) = (0, (is_current && !is_handshake).then_some(server));
         if is_handshake {
             session.handshakes.drain(..session.handshakes.len().saturating_sub(3));
             session.handshakes.push((connection, now_ms));
@@ -135,9 +147,23 @@ impl Sessions {
         Ok(())
     }
 
-    /// Records a fault after which the servers may restart the timeouts.
-    pub(crate) fn restart_idle_times(&mut self) {
-        self.by_id.values_mut().for_each(|session| session.idle_ms = 0);
+    /// Records a fault after which any server may restart the timeouts.
+    pub(crate) fn on_outage(&mut self) {
+        self.by_id.values_mut().for_each(|session| (session.idle_ms, session.server) = (0, None));
+    }
+
+    /// Records that the process of `server` has ended, so that the leader times its sessions.
+    pub(crate) fn on_server_lost(&mut self, server: HostId) {
+        for session in self.by_id.values_mut().filter(|it| it.server.is_none_or(|it| it == server))
+        {
+            (session.idle_ms, session.server) = (0, None);
+        }
+    }
+
+    /// Records an election, which restarts only the timeouts that are left to the leader.
+    pub(crate) fn on_election(&mut self) {
+        let remote = self.by_id.values_mut().filter(|session| session.server.is_none());
+        remote.for_each(|session| session.idle_ms = 0);
     }
 
     /// Checks that a newly created ephemeral znode belongs to an open session.
@@ -193,7 +219,7 @@ mod tests {
     fn idle_session_must_expire() {
         let mut sessions = answered_at(0);
         sessions.add_idle_time(7000).unwrap();
-        sessions.on_read(1, 5, false, 7000);
+        sessions.on_read(1, (1, 5), false, 7000);
         sessions.add_idle_time(7500).unwrap();
         assert!(sessions.add_idle_time(1).is_err());
     }
@@ -201,7 +227,7 @@ mod tests {
     #[test]
     fn old_handshake_must_not_move_a_connected_session() {
         let mut sessions = answered_at(0);
-        sessions.on_read(1, 5, true, 1000);
+        sessions.on_read(1, (1, 5), true, 1000);
         sessions.check_moved(1).unwrap();
         sessions.set_connection(1, Some((6, 1500)));
         sessions.check_moved(1).unwrap();

@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 75] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 80] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -92,6 +92,31 @@ impl Bug {
             "late-handshake",
             server(Fault::LateHandshake),
             "a handshake that its client has abandoned takes the session away later",
+        ),
+        (
+            "early-disconnect",
+            server(Fault::EarlyDisconnect),
+            "a server closes all connections shortly after its lease has lapsed",
+        ),
+        (
+            "blocking-syncs",
+            server(Fault::BlockingSyncs),
+            "a server neither sends nor answers heartbeats during a slow sync",
+        ),
+        (
+            "fixed-election-timeout",
+            server(Fault::FixedElectionTimeout),
+            "a candidate does not wait for the votes of servers with slow disks",
+        ),
+        (
+            "election-restarts-timeouts",
+            server(Fault::ElectionRestartsTimeouts),
+            "an election restarts the timeouts of sessions whose server is healthy",
+        ),
+        (
+            "unconfirmed-leader",
+            server(Fault::UnconfirmedLeader),
+            "a server that has lost its disk gives a deposed leader a majority",
         ),
         (
             "found-beside-data",
@@ -408,7 +433,9 @@ impl Bug {
             Planted::Server(
                 Fault::FoundBesideData | Fault::MembersByList | Fault::VoteOfEmptied,
             ) => Scenario::Lifecycle,
-            Planted::Server(Fault::CommitOfOldCopy | Fault::LoneFounder) => Scenario::Recovery,
+            Planted::Server(
+                Fault::CommitOfOldCopy | Fault::LoneFounder | Fault::UnconfirmedLeader,
+            ) => Scenario::Recovery,
             Planted::Server(
                 Fault::VoteOfDamaged | Fault::DiscardWithoutLeader | Fault::ExitDuringRepair,
             )

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::faults::timing::{self, DELAY_KINDS, Delay, Mix, Target};
+use crate::faults::timing::{self, DELAY_KINDS, Delay, Mix, SlowDisks, Target};
 use crate::run::{CLIENTS, RunConfig, SPARES, Scenario};
 use crate::world::network::{LinkQuality, MAX_ECHO_MS};
 use crate::{CrashKind, Random};
@@ -45,6 +45,8 @@ pub(crate) enum Fault {
     FullDisk { server: u64, duration_ms: u64 },
     /// Temporarily makes every sync on a server's disk take `sync_ms`.
     SlowDisk { server: u64, sync_ms: u64, duration_ms: u64 },
+    /// Slows all disks once the ensemble is healthy, and requires that it keeps serving.
+    SlowDisks(SlowDisks),
     /// Suspends a server process without notifying it.
     Pause { server: u64, duration_ms: u64 },
     /// Moves a server's wall clock forwards or backwards.
@@ -63,6 +65,8 @@ pub(crate) enum Fault {
     OldCopy,
     /// Injects [`Fault::EmptyDisk`] once the ensemble is healthy.
     Wipe { down_ms: u64 },
+    /// Freezes the leader until it is deposed, crashes its successor, and wipes the third disk.
+    WipeBesideDeposedLeader,
     /// Damages a file of a server with a bad disk. With `crash`, the server also crashes in that
     /// way and for that many milliseconds.
     Damage { crash: Option<(CrashKind, u64)> },
@@ -88,6 +92,23 @@ pub(crate) enum Fault {
     PauseClient { client: usize, duration_ms: u64 },
     /// Resets a client's connections, which drops any replies in flight.
     ResetClient { client: usize },
+}
+
+impl Fault {
+    /// Returns `true` if this fault is no reason for an election.
+    pub(crate) fn keeps_leader(&self) -> bool {
+        match self {
+            Fault::SlowDisks(disks) => disks.keeps_leader(),
+            Fault::Delay(
+                Delay::SlowLinks { .. } | Delay::HoldClient { .. } | Delay::HoldReplies { .. },
+            )
+            | Fault::ClockJump { .. }
+            | Fault::KillClient { .. }
+            | Fault::PauseClient { .. }
+            | Fault::ResetClient { .. } => true,
+            _ => false,
+        }
+    }
 }
 
 /// The way in which a network partition blocks traffic.
@@ -159,6 +180,11 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
     let mut at_ms = 1500 + random.below(2000);
     while at_ms < until_ms {
         let fault = match scenario {
+            _ if plan.is_empty()
+                && let Some(disks) = SlowDisks::of(config) =>
+            {
+                Fault::SlowDisks(disks)
+            }
             // Some effects only show on a healthy ensemble, so the seeds take turns with the kind
             // of the first fault.
             Scenario::Requests | Scenario::Recipes if plan.is_empty() => {
@@ -318,6 +344,7 @@ fn recovery_fault(random: &mut Random, servers: u64) -> Fault {
     match random.below(12) {
         0 => Fault::BackUp,
         1 | 2 => Fault::OldCopy,
+        3 if random.one_in(2) => Fault::WipeBesideDeposedLeader,
         3 => Fault::Wipe { down_ms: 2000 + random.below(2000) },
         4..=6 => Fault::Restore { server: 1 + random.below(servers), delay_ms: random.below(3000) },
         _ => match general_fault(random, servers) {

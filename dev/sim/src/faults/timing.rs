@@ -3,7 +3,7 @@
 //! These faults close no connection and lose no data, so only a timeout can reveal them.
 
 use crate::Random;
-use crate::run::CLIENTS;
+use crate::run::{CLIENTS, RunConfig, Scenario};
 use crate::world::network::{MAX_ECHO_MS, Obstacle};
 
 /// A fault that makes a link or a server slow.
@@ -27,6 +27,53 @@ pub(crate) enum Delay {
     /// Cuts the power to the clients of a server, and then suspends the server for `pause_ms`,
     /// `times` times in a row.
     Stutter { server: Target, pause_ms: u64, times: u64 },
+}
+
+/// A period in which the disks of all servers are slow.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SlowDisks {
+    pub(crate) sync_ms: u64,
+    pub(crate) incident: Option<Incident>,
+}
+
+/// A further fault during [`SlowDisks`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Incident {
+    /// Stops the pipelines of all servers for `duration_ms`.
+    Stall {
+        duration_ms: u64,
+    },
+    /// Crashes the leader. With `has_fast_follower`, the disk of one follower is not slow.
+    KillLeader {
+        has_fast_follower: bool,
+    },
+    FreezeLeader,
+}
+
+impl SlowDisks {
+    /// Returns the first fault of every eighth seed. These seeds take turns with the variants.
+    pub(crate) fn of(config: &RunConfig) -> Option<SlowDisks> {
+        let RunConfig { seed, scenario, .. } = *config;
+        if !matches!(scenario, Scenario::Requests | Scenario::Recipes) || seed % 8 != 4 {
+            return None;
+        }
+        let mut random = Random::new(seed ^ 0x510);
+        let kill = |has_fast_follower| Some(Incident::KillLeader { has_fast_follower });
+        let (sync_ms, incident) = match seed / 8 % 7 {
+            0 => (1000, None),
+            1 => (0, Some(Incident::Stall { duration_ms: 4000 })),
+            2 => (400, kill(true)),
+            3 => (0, kill(false)),
+            4 => (300 + random.below(701), kill(false)),
+            5 => (400, Some(Incident::FreezeLeader)),
+            _ => (50 + random.below(951), None),
+        };
+        Some(SlowDisks { sync_ms, incident })
+    }
+
+    pub(crate) fn keeps_leader(self) -> bool {
+        matches!(self.incident, None | Some(Incident::Stall { .. }))
+    }
 }
 
 /// The server that a fault hits.

@@ -15,6 +15,17 @@ const MAX_TRICKLE_MS: u64 = 2000;
 const STUTTER_GAP_MS: u64 = 1500;
 /// The longest standstill of a server after which it must not restart a session's timeout.
 const SHORT_STALL_MS: u64 = 1000;
+/// The longest time without a commit in which every server is certain to keep its lease.
+const SHORT_OUTAGE_MS: u64 = 1500;
+
+/// The state of the ensemble at the last review of the sessions.
+#[derive(Default)]
+pub(super) struct Review {
+    last_index: u64,
+    /// The time since `last_index` has changed.
+    unchanged_ms: u64,
+    membership_changes: u64,
+}
 
 /// Directions between hosts, each as `(from, to)`.
 type Directions = Vec<(HostId, HostId)>;
@@ -142,18 +153,25 @@ impl Simulation {
     ///
     /// A session's idle time only grows while the ensemble commits entries and no server stands
     /// still. It starts again after anything that may have kept the client from its server.
+    /// A short election is not among those.
     pub(super) fn review_sessions(&mut self) -> Result<(), String> {
         let standstill_ms = self.servers.iter().map(|it| it.standstill_ms(self.now_ms)).max();
         let standstill_ms = standstill_ms.unwrap_or_default();
         let is_obstructed = self.network.is_obstructed();
         self.recorder.with(|checks| {
-            let (index, terms) = (checks.consensus.last_index(), checks.consensus.terms());
-            let changes = (terms, self.crashes, checks.membership_changes);
-            let (last_index, last_changes) =
-                std::mem::replace(&mut self.reviewed, (index, changes));
-            if is_obstructed || standstill_ms > SHORT_STALL_MS || changes != last_changes {
-                checks.sessions.restart_idle_times();
-            } else if standstill_ms == 0 && index > last_index {
+            let (last_index, membership_changes) =
+                (checks.consensus.last_index(), checks.membership_changes);
+            let has_committed = last_index != self.review.last_index;
+            let unchanged_ms = if has_committed { 0 } else { self.review.unchanged_ms + REVIEW_MS };
+            let review = Review { last_index, unchanged_ms, membership_changes };
+            let previous = std::mem::replace(&mut self.review, review);
+            if is_obstructed
+                || standstill_ms > SHORT_STALL_MS
+                || unchanged_ms > SHORT_OUTAGE_MS
+                || membership_changes != previous.membership_changes
+            {
+                checks.sessions.on_outage();
+            } else if standstill_ms == 0 && has_committed {
                 checks.sessions.add_idle_time(REVIEW_MS)?;
             }
             Ok(())

@@ -2,7 +2,7 @@
 
 use crate::CrashKind;
 use crate::faults::schedule::{Fault, Partition, Side};
-use crate::faults::timing::Delay;
+use crate::faults::timing::{Incident, SlowDisks};
 use crate::run::SPARES;
 use crate::simulation::Simulation;
 use crate::simulation::damage::DamageStep;
@@ -30,6 +30,10 @@ pub(super) enum FollowUp {
     },
     FullDisk(u64),
     SlowDisk(u64),
+    SlowDisks(SlowDisks),
+    Incident(Incident),
+    /// Crashes the successor of this deposed leader, and wipes the disk of the third server.
+    WipeBeside(u64),
     /// Isolates the given servers for `CUT_OFF_MS`.
     CutOff(Vec<u64>),
     /// Restarts a server so that it picks up its new configuration.
@@ -78,16 +82,7 @@ impl Simulation {
     }
 
     fn inject(&mut self, fault: Fault) {
-        let keeps_leader = matches!(
-            fault,
-            Fault::Delay(
-                Delay::SlowLinks { .. } | Delay::HoldClient { .. } | Delay::HoldReplies { .. }
-            ) | Fault::ClockJump { .. }
-                | Fault::KillClient { .. }
-                | Fault::PauseClient { .. }
-                | Fault::ResetClient { .. }
-        );
-        self.recorder.with(|checks| checks.consensus.on_fault(keeps_leader));
+        self.recorder.with(|checks| checks.consensus.on_fault(fault.keeps_leader()));
         match fault {
             Fault::Delay(delay) => self.inject_delay(delay),
             Fault::KillAtMembership { server, kind, down_ms } => {
@@ -118,6 +113,8 @@ impl Simulation {
             Fault::EmptyDisk { down_ms } => self.empty_disk(down_ms),
             Fault::OldCopy => self.begin_recovery(RecoveryStep::IsolateLeader),
             Fault::Wipe { down_ms } => self.begin_recovery(RecoveryStep::Wipe { down_ms }),
+            Fault::WipeBesideDeposedLeader => self.begin_recovery(RecoveryStep::DeposeLeader),
+            Fault::SlowDisks(disks) => self.begin_recovery(RecoveryStep::SlowDisks(disks)),
             Fault::Damage { crash } => self.plan_damage(crash),
             Fault::DamageAtFailover => self.stage_damage(DamageStep::Lag),
             Fault::DamageAlone => self.stage_damage(DamageStep::Isolate),
@@ -357,6 +354,9 @@ impl Simulation {
             }
             FollowUp::FullDisk(id) => self.server(id).disk.set_full(false),
             FollowUp::SlowDisk(id) => self.server(id).disk.set_sync_ms(0),
+            FollowUp::SlowDisks(disks) => self.slow_disks(disks),
+            FollowUp::Incident(incident) => self.inject_incident(incident),
+            FollowUp::WipeBeside(deposed) => self.wipe_beside(deposed),
             FollowUp::CutOff(servers) => {
                 self.partition(&servers, Partition::Symmetric, Side::Both, CUT_OFF_MS);
             }

@@ -7,6 +7,7 @@
 use pinfold_state::StateMachine;
 
 use crate::faults::schedule::{Partition, Side};
+use crate::faults::timing::SlowDisks;
 use crate::simulation::Simulation;
 use crate::simulation::damage::DamageStep;
 use crate::simulation::injection::FollowUp;
@@ -19,6 +20,10 @@ const PROBE_MS: u64 = 200;
 const COPY_AFTER_MS: u64 = 400;
 /// How long the leader is isolated. The other servers elect a new leader in this time.
 const ISOLATION_MS: u64 = 2500;
+/// How long a deposed leader stays frozen after another server's disk has been wiped.
+const THAW_AFTER_MS: u64 = 500;
+/// How long the successor of that leader is down.
+const SUCCESSOR_DOWN_MS: u64 = 4000;
 
 /// A step of a fault that must wait until the ensemble is healthy.
 pub(super) enum RecoveryStep {
@@ -30,7 +35,9 @@ pub(super) enum RecoveryStep {
     Wipe {
         down_ms: u64,
     },
+    DeposeLeader,
     Damage(DamageStep),
+    SlowDisks(SlowDisks),
     /// Resumes the fault schedule.
     Resume,
 }
@@ -73,6 +80,13 @@ impl Simulation {
                 self.empty_disk(down_ms);
                 self.when_healthy(down_ms, RecoveryStep::Resume);
             }
+            RecoveryStep::DeposeLeader => {
+                let frozen_ms = ISOLATION_MS + THAW_AFTER_MS;
+                self.pause(leader, frozen_ms);
+                self.partition(&[leader], Partition::Symmetric, Side::Both, frozen_ms);
+                self.schedule_after(ISOLATION_MS, FollowUp::WipeBeside(leader));
+            }
+            RecoveryStep::SlowDisks(disks) => self.require_service(disks),
             RecoveryStep::Damage(step) => self.run_damage_step(step),
             RecoveryStep::PutBack { .. } | RecoveryStep::Resume => self.is_suspended = false,
         }
@@ -82,6 +96,19 @@ impl Simulation {
     pub(super) fn copy_disk(&mut self, server: u64) {
         let copy = self.server(server).disk.copy();
         self.when_healthy(ISOLATION_MS, RecoveryStep::PutBack { server, copy });
+    }
+
+    /// Crashes both other servers, and wipes the disk of the one that does not lead. The `deposed`
+    /// leader receives none of their messages, so it still leads when it resumes.
+    pub(super) fn wipe_beside(&mut self, deposed: u64) {
+        let successor = self.recorder.with(|checks| checks.consensus.leader());
+        let mut others = self.configured.iter().filter(|id| ![deposed, successor].contains(id));
+        if let (Some(&third), None) = (others.next(), others.next()) {
+            self.crash(successor, CrashKind::Process, SUCCESSOR_DOWN_MS);
+            self.crash(third, CrashKind::Process, 100);
+            self.server(third).empty_disk();
+        }
+        self.when_healthy(SUCCESSOR_DOWN_MS, RecoveryStep::Resume);
     }
 
     /// Keeps the current state as the backup that later restores use.

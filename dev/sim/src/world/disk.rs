@@ -82,9 +82,11 @@ struct Inner {
     has_failed: bool,
     /// The time that each sync takes, in milliseconds.
     sync_ms: u64,
-    /// The accumulated duration of recent syncs, in milliseconds. After each step, the simulation
-    /// stalls the pipeline for this long and resets the value.
+    /// The time for which syncs have blocked the pipeline in this step, in milliseconds. After each
+    /// step, the simulation stalls the pipeline for this long and resets the value.
     sync_delay_ms: u64,
+    /// Whether the server's pipeline is running, as opposed to one of its background jobs.
+    is_pipeline_running: bool,
     defect: Option<Defect>,
 }
 
@@ -195,7 +197,17 @@ impl SimDisk {
         self.inner().sync_ms = sync_ms;
     }
 
-    /// Returns the time spent in syncs since the previous call, in milliseconds.
+    /// Sets whether the following syncs block the pipeline.
+    pub(crate) fn set_pipeline_running(&self, is_running: bool) {
+        self.inner().is_pipeline_running = is_running;
+    }
+
+    /// Returns the time for which syncs have blocked the pipeline in this step, in milliseconds.
+    pub(crate) fn sync_delay_ms(&self) -> u64 {
+        self.inner().sync_delay_ms
+    }
+
+    /// Returns and resets the time for which syncs have blocked the pipeline, in milliseconds.
     pub fn take_sync_delay_ms(&self) -> u64 {
         std::mem::take(&mut self.inner().sync_delay_ms)
     }
@@ -248,7 +260,7 @@ impl SimDisk {
     }
 
     fn file(&self, inode: usize, mount: u64) -> Box<dyn File> {
-        Box::new(SimFile { disk: self.clone(), inode, mount })
+        Box::new(SimFile { disk: self.clone(), inode, mount, background: Mutex::default() })
     }
 }
 
@@ -339,8 +351,14 @@ impl Inner {
         self.pending_names.push(change);
     }
 
+    /// Records that the caller has waited for the disk.
+    fn block_for(&mut self, duration_ms: u64) {
+        if self.is_pipeline_running {
+            self.sync_delay_ms += duration_ms;
+        }
+    }
+
     fn sync_fails(&mut self) -> bool {
-        self.sync_delay_ms += self.sync_ms;
         let Some(remaining) = &mut self.fail_sync_after else { return false };
         *remaining = remaining.saturating_sub(1);
         self.has_failed |= *remaining == 0;
@@ -469,6 +487,8 @@ impl FileSystem for SimDisk {
 
     fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
         let mut inner = self.lock_for_change()?;
+        let sync_ms = inner.sync_ms;
+        inner.block_for(sync_ms);
         if inner.sync_fails() {
             return Err(io::Error::other("simulated failure of a directory sync"));
         }

@@ -271,7 +271,7 @@ impl Network {
                 }
             }
         });
-        Ok(Socket { network: self.clone(), id: id.await?, side: 0 })
+        Ok(Socket { network: self.clone(), id: id.await?, side: 0, disk: None })
     }
 
     fn listen(&self, host: HostId, address: &str) -> io::Result<Listener> {
@@ -334,9 +334,10 @@ impl Inner {
         }
     }
 
-    fn write(&mut self, id: u64, side: usize, bytes: &[u8]) -> io::Result<usize> {
+    /// Sends `bytes` as if they were written `late_ms` from now.
+    fn write(&mut self, id: u64, side: usize, bytes: &[u8], late_ms: u64) -> io::Result<usize> {
         let now_ms = self.now_ms;
-        let delay = self.delay();
+        let delay = late_ms + self.delay();
         let Some(connection) = self.connections.get_mut(&id) else {
             return Err(reset_by_peer());
         };
@@ -374,7 +375,7 @@ impl Inner {
             match side {
                 _ if connection.port == PEER_PORT => {}
                 0 => self.recorder.on_received(id, self.now_ms, &chunk),
-                _ => self.recorder.on_read_by_server(id, self.now_ms),
+                _ => self.recorder.on_read_by_server(connection.hosts[1], id, self.now_ms),
             }
             return Ok(chunk);
         }

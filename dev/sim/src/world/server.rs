@@ -17,6 +17,7 @@ use tokio::task::JoinHandle;
 
 use crate::checks::Checks;
 use crate::checks::recorder::Recorder;
+use crate::faults::timing::SlowDisks;
 use crate::run::{RunConfig, Scenario};
 use crate::workload::operator::SUPER_DIGEST;
 use crate::workload::recipes::capacity::Shortage;
@@ -39,6 +40,7 @@ struct ServerWorld {
     wall_ms: Arc<AtomicI64>,
     disk: SimDisk,
     crashes_at_membership: Arc<AtomicBool>,
+    lookup_time: Option<Duration>,
     bug: Option<Bug>,
 }
 
@@ -67,9 +69,14 @@ impl ServerWorld {
 impl environment::World for ServerWorld {
     fn connect<'a>(&'a self, address: &'a str) -> Outgoing<'a> {
         Box::pin(async move {
-            let socket = self.host.connect(address).await?;
+            let mut socket = self.host.connect(address).await?;
+            socket.disk = Some(self.disk.clone());
             Ok(Box::new(socket) as Box<dyn Stream>)
         })
+    }
+
+    fn lookup_time(&self) -> Option<Duration> {
+        self.lookup_time
     }
 
     fn bind(&self, address: &str) -> io::Result<Box<dyn environment::VirtualListener>> {
@@ -93,7 +100,12 @@ impl environment::World for ServerWorld {
         });
     }
 
+    fn pipeline_runs(&self, is_running: bool) {
+        self.disk.set_pipeline_running(is_running);
+    }
+
     fn leads(&self, id: u64, term: u64) {
+        self.recorder.with(|checks| checks.sessions.on_election());
         self.check(&[3, id, term], |checks| checks.consensus.on_leader(id, term));
     }
 
@@ -156,6 +168,15 @@ fn configuration(id: u64, reconfig_enabled: bool, servers: &[u64]) -> String {
     text
 }
 
+/// Returns [`LOG`], or segments of the real size if disks are very slow or slow during a failover.
+/// A server would otherwise spend up to half of its time starting segments.
+fn log_options(config: &RunConfig) -> LogOptions {
+    match SlowDisks::of(config).is_some_and(|disks| disks.sync_ms > 400 || !disks.keeps_leader()) {
+        true => LogOptions { room_bytes: LOG.room_bytes, ..LogOptions::default() },
+        false => LOG,
+    }
+}
+
 /// A simulated server, which may be running or stopped.
 pub(crate) struct Server {
     pub(crate) id: u64,
@@ -184,6 +205,8 @@ pub(crate) struct Server {
     starts: u64,
     seed: u64,
     zoo_cfg: String,
+    log: LogOptions,
+    lookup_time: Option<Duration>,
     host: Host,
     recorder: Recorder,
     bug: Option<Bug>,
@@ -243,6 +266,8 @@ impl Server {
             starts: 0,
             seed,
             zoo_cfg,
+            log: log_options(config),
+            lookup_time: config.lookup_time(),
             host,
             recorder,
             bug,
@@ -281,10 +306,11 @@ impl Server {
             wall_ms: self.wall_ms.clone(),
             disk: self.disk.clone(),
             crashes_at_membership: self.crashes_at_membership.clone(),
+            lookup_time: self.lookup_time,
             bug: self.bug,
         };
         let hides_mounts = self.bug.and_then(Bug::disk_defect) == Some(Defect::HidesMounts);
-        Environment::of(Arc::new(world), self.mount.view(self.disk.clone(), hides_mounts), LOG)
+        Environment::of(Arc::new(world), self.mount.view(self.disk.clone(), hides_mounts), self.log)
     }
 
     /// Starts the server process. `kind` describes how the previous process ended.
@@ -392,6 +418,7 @@ impl Server {
         (self.task, self.stop) = (None, None);
         let Some(actor) = self.actor.take() else { return };
         let (network, host) = (&self.host.network, self.host.id);
+        self.recorder.with(|checks| checks.sessions.on_server_lost(host));
         match kind {
             CrashKind::Process => {
                 drop(actor);

@@ -1,9 +1,13 @@
 //! An open file of a simulated disk.
 
 use std::io;
+use std::pin::Pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use pinfold_storage::File;
+use tokio::time::{Instant, Sleep, sleep};
 
 use super::{Change, SimDisk};
 
@@ -12,9 +16,43 @@ pub(super) struct SimFile {
     pub(super) disk: SimDisk,
     pub(super) inode: usize,
     pub(super) mount: u64,
+    pub(super) background: Mutex<Option<BackgroundSync>>,
+}
+
+/// A sync that is running on a slow disk.
+#[derive(Debug)]
+pub(super) struct BackgroundSync {
+    end: Pin<Box<Sleep>>,
+    duration: Duration,
+    /// The number of unsynced changes at its start. It leaves all later changes unsynced.
+    changes: usize,
 }
 
 impl SimFile {
+    fn background(&self) -> MutexGuard<'_, Option<BackgroundSync>> {
+        self.background.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes the first `changes` unsynced changes durable.
+    fn finish_sync(&self, changes: usize) -> io::Result<()> {
+        let mut inner = self.disk.inner();
+        inner.begin_change(self.mount)?;
+        if inner.sync_fails() {
+            // A failed sync can persist part of the data. The operating system marks the remaining
+            // data as clean, so a later sync does not write that data either.
+            let mut random = inner.random.clone();
+            inner.inodes[self.inode].tear(&mut random);
+            inner.random = random;
+            return Err(io::Error::other("simulated failure of a sync"));
+        }
+        let defect = inner.defect;
+        let inode = &mut inner.inodes[self.inode];
+        let later = inode.pending.split_off(changes.min(inode.pending.len()));
+        inode.sync(defect);
+        inode.pending.extend(later);
+        Ok(())
+    }
+
     fn change(&self, change: Change) -> io::Result<()> {
         let mut inner = self.disk.inner();
         let size = inner.inodes[self.inode].current.len();
@@ -74,19 +112,38 @@ impl File for SimFile {
         self.change(Change::Size(size as usize))
     }
 
+    fn begin_sync(&self) {
+        let inner = self.disk.inner();
+        if inner.sync_ms > 0 {
+            let duration = Duration::from_millis(inner.sync_ms);
+            let (end, changes) =
+                (Box::pin(sleep(duration)), inner.inodes[self.inode].pending.len());
+            *self.background() = Some(BackgroundSync { end, duration, changes });
+        }
+    }
+
+    fn poll_sync(&self, context: &mut Context<'_>) -> Poll<io::Result<Duration>> {
+        if let Some(running) = &mut *self.background() {
+            ready!(running.end.as_mut().poll(context));
+        }
+        let ended = self.background().take();
+        Poll::Ready(match ended {
+            Some(ended) => self.finish_sync(ended.changes).map(|()| ended.duration),
+            None => self.sync(),
+        })
+    }
+
     fn sync(&self) -> io::Result<Duration> {
         let mut inner = self.disk.inner();
-        inner.begin_change(self.mount)?;
-        if inner.sync_fails() {
-            // A failed sync can persist part of the data. The operating system marks the remaining
-            // data as clean, so a later sync does not write that data either.
-            let mut random = inner.random.clone();
-            inner.inodes[self.inode].tear(&mut random);
-            inner.random = random;
-            return Err(io::Error::other("simulated failure of a sync"));
+        let (sync_ms, changes) = (inner.sync_ms, inner.inodes[self.inode].pending.len());
+        let running = self.background().take();
+        if let Some(running) = &running {
+            inner.block_for((running.end.deadline() - Instant::now()).as_millis() as u64);
         }
-        let defect = inner.defect;
-        inner.inodes[self.inode].sync(defect);
-        Ok(Duration::ZERO)
+        if running.is_none_or(|running| running.changes < changes) {
+            inner.block_for(sync_ms);
+        }
+        drop(inner);
+        self.finish_sync(changes).map(|()| Duration::from_millis(sync_ms))
     }
 }

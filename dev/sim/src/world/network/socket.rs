@@ -11,6 +11,7 @@ use pinfold_client::simulation as client;
 use pinfold_server::environment as server;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::SimDisk;
 use crate::world::network::{HostId, Network, WINDOW};
 
 /// One endpoint of a simulated connection.
@@ -18,6 +19,9 @@ pub(crate) struct Socket {
     pub(super) network: Network,
     pub(super) id: u64,
     pub(super) side: usize,
+    /// The disk of the server that writes to this socket. A blocking sync takes no virtual time, so
+    /// the writes that follow it in the same step are delayed instead.
+    pub(crate) disk: Option<SimDisk>,
 }
 
 impl fmt::Debug for Socket {
@@ -111,8 +115,9 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        let late_ms = self.disk.as_ref().map_or(0, SimDisk::sync_delay_ms);
         let mut inner = self.network.inner();
-        match inner.write(self.id, self.side, bytes) {
+        match inner.write(self.id, self.side, bytes, late_ms) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 if let Some(connection) = inner.connections.get_mut(&self.id) {
                     connection.pipes[self.side].writer = Some(context.waker().clone());
@@ -154,7 +159,7 @@ impl client::Socket for Socket {
     }
 
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
-        self.network.inner().write(self.id, self.side, bytes)
+        self.network.inner().write(self.id, self.side, bytes, 0)
     }
 }
 
@@ -172,7 +177,7 @@ impl server::VirtualListener for Listener {
             let Some(waiting) = inner.listeners.get_mut(&self.at) else { return Poll::Pending };
             match waiting.queue.pop_front() {
                 Some((id, from)) => {
-                    let socket = Socket { network: self.network.clone(), id, side: 1 };
+                    let socket = Socket { network: self.network.clone(), id, side: 1, disk: None };
                     let stream: Box<dyn server::Stream> = Box::new(socket);
                     let [high, low] = from.to_be_bytes();
                     let address = IpAddr::V4(Ipv4Addr::new(10, 0, high, low));

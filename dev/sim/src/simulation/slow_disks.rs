@@ -1,0 +1,67 @@
+//! Slows the disks of all servers together, and states which service the ensemble must keep up.
+
+use std::time::Duration;
+
+use crate::CrashKind;
+use crate::faults::timing::{Incident, SlowDisks, Target};
+use crate::simulation::injection::FollowUp;
+use crate::simulation::recovery::RecoveryStep;
+use crate::simulation::{OPERATOR, Simulation};
+use crate::workload::service::{self, Requirement};
+use crate::world::network::Host;
+
+/// The time in which the holders acquire their locks, before the disks become slow.
+const PREPARATION_MS: u64 = 300;
+const SLOW_MS: u64 = 19_000;
+/// The time from the start of the slow period to its incident.
+const INCIDENT_AFTER_MS: u64 = 4000;
+/// The longest sync with which sessions of 10 s survive the loss of the leader.
+const MAX_FAILOVER_SYNC_MS: u64 = 400;
+
+impl Simulation {
+    /// Starts the clients that check the service, and schedules the slow period.
+    pub(super) fn require_service(&mut self, disks: SlowDisks) {
+        // Starting a log segment blocks a server for several syncs.
+        let write_ms = 1000 + 6 * disks.sync_ms;
+        let outage_ms = match disks.incident {
+            None => 0,
+            Some(Incident::Stall { duration_ms }) => duration_ms,
+            Some(_) => 3000 + 3 * disks.sync_ms,
+        };
+        let requirement = Requirement {
+            duration: Duration::from_millis(PREPARATION_MS + SLOW_MS),
+            max_write_gap: Duration::from_millis(write_ms + outage_ms),
+            keeps_connections: disks.keeps_leader(),
+            keeps_locks: disks.keeps_leader() || disks.sync_ms <= MAX_FAILOVER_SYNC_MS,
+        };
+        let host = Host { network: self.network.clone(), id: OPERATOR };
+        self.operator.spawn(service::require(host, self.config.initial_servers(), requirement));
+        self.schedule_after(PREPARATION_MS, FollowUp::SlowDisks(disks));
+        self.when_healthy(PREPARATION_MS + SLOW_MS, RecoveryStep::Resume);
+    }
+
+    pub(super) fn slow_disks(&mut self, SlowDisks { sync_ms, incident }: SlowDisks) {
+        let has_fast_follower = incident == Some(Incident::KillLeader { has_fast_follower: true });
+        let fast = has_fast_follower.then(|| self.resolve(Target::Follower(0)));
+        for id in (1..=self.config.initial_servers()).filter(|id| Some(*id) != fast) {
+            self.server(id).disk.set_sync_ms(sync_ms);
+            self.schedule_after(SLOW_MS, FollowUp::SlowDisk(id));
+        }
+        if let Some(incident) = incident {
+            // The sessions of these clients must still expire in time.
+            (0..self.clients.len()).for_each(|client| self.kill_client(client, false));
+            self.schedule_after(INCIDENT_AFTER_MS, FollowUp::Incident(incident));
+        }
+    }
+
+    pub(super) fn inject_incident(&mut self, incident: Incident) {
+        let (leader, remaining_ms) = (self.resolve(Target::Leader), SLOW_MS - INCIDENT_AFTER_MS);
+        match incident {
+            Incident::Stall { duration_ms } => {
+                self.servers.iter_mut().for_each(|it| it.stall(self.now_ms + duration_ms));
+            }
+            Incident::KillLeader { .. } => self.crash(leader, CrashKind::Process, remaining_ms),
+            Incident::FreezeLeader => self.pause(leader, remaining_ms),
+        }
+    }
+}
