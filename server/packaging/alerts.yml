@@ -65,6 +65,21 @@ groups:
         annotations:
           summary: Server {{ $labels.server }} does not keep up with the leader.
           runbook_url: docs/servers/alerts.md#a-slow-server
+      - alert: PinfoldDiskSlow
+        expr: rate(pinfold_fsync_seconds_sum[5m]) / rate(pinfold_fsync_seconds_count[5m]) > 0.1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Log syncs on {{ $labels.instance }} take more than 100 ms on average.
+          runbook_url: docs/servers/alerts.md#a-slow-server
+      - alert: PinfoldDiskPausing
+        expr: >-
+          increase(pinfold_fsync_seconds_count[15m])
+          > ignoring (le) increase(pinfold_fsync_seconds_bucket{le="2.5"}[15m])
+        labels: { severity: warning }
+        annotations:
+          summary: A log sync on {{ $labels.instance }} has taken more than 2.5 seconds.
+          runbook_url: docs/servers/alerts.md#a-slow-server
       - alert: PinfoldDiskStalled
         expr: pinfold_stalled == 1
         for: 30s

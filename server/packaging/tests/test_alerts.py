@@ -65,8 +65,9 @@ def values(expression: str) -> list[float]:
 
 
 def firing() -> set[str]:
-    # No node exporter delivers the metrics of a backup here.
-    alerts = query('ALERTS{alertstate="firing",alertname!="PinfoldBackupMissing"}')
+    # No node exporter delivers the metrics of a backup here, and a frozen server's sync is slow.
+    ignored = "Pinfold(BackupMissing|DiskSlow|DiskPausing)"
+    alerts = query(f'ALERTS{{alertstate="firing",alertname!~"{ignored}"}}')
     return {series["metric"]["alertname"] for series in alerts}
 
 
@@ -86,7 +87,8 @@ def check_names(containers: Containers, leader: str) -> None:
     outbox = ("up", "rows", "failed_rows", "oldest_age_seconds")
     exported.update(f"pinfold_outbox_{name}" for name in outbox)
     assert exported == {*re.findall(r"pinfold_\w+", read(ROOT / "docs/reference/metrics.md"))}
-    assert exported >= {*re.findall(r"pinfold_\w+", read(PACKAGING / "alerts.yml"))}
+    series = re.findall(r"^pinfold_\w+", text, re.MULTILINE)
+    assert exported.union(series) >= {*re.findall(r"pinfold_\w+", read(PACKAGING / "alerts.yml"))}
     for name in ("looking_count", "quorum_size", "snapshot_error_count", "uptime"):
         assert f"\n{name} " in server
 

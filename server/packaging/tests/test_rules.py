@@ -65,7 +65,7 @@ CASES: dict[str, dict[str, tuple[object, object]]] = {
 }
 
 # For the alerts that depend on missing series or on several servers, lists of series and of the
-# alerts that fire at each time. A series is named by its metric, its instance and its job.
+# alerts that fire at each time. A series is named by its metric, its instance, job and bucket.
 TIMELINES: dict[str, list[tuple[dict[str, str], dict[str, list[str]]]]] = {
     "EnsembleDown": [
         # One of two ensembles disappears from service discovery.
@@ -79,6 +79,25 @@ TIMELINES: dict[str, list[tuple[dict[str, str], dict[str, list[str]]]]] = {
         ),
         ({"up a pinfold-eu": "0+0x9"}, {"5m": ["EnsembleDown", "ServerDown"]}),
         ({"up a pinfold-workers": "0+0x9", "up a other": "0+0x9"}, {"5m": []}),
+    ],
+    "DiskSlow": [
+        (
+            {
+                "pinfold_fsync_seconds_count": "0+100x59",
+                "pinfold_fsync_seconds_sum": "0+5x19 100+30x19 700+5x19",
+            },
+            {"19m": [], "25m": ["DiskSlow"], "50m": []},
+        )
+    ],
+    "DiskPausing": [
+        # One of 100 syncs per minute exceeds the bucket.
+        (
+            {
+                "pinfold_fsync_seconds_count": "0+100x59",
+                "pinfold_fsync_seconds_bucket a pinfold 2.5": "0+100x19 1999+100x39",
+            },
+            {"19m": [], "21m": ["DiskPausing"], "40m": []},
+        )
     ],
     "DataLimitsDiffer": [
         (
@@ -152,8 +171,8 @@ def check(directory: Path, series: dict[str, str], expected: dict[str, list[str]
     run("promtool", "test", "rules", file)
 
 
-def of(metric: str, instance: str = "a", job: str = "pinfold") -> str:
-    return f'{metric}{{job="{job}",instance="{instance}"}}'
+def of(metric: str, instance: str = "a", job: str = "pinfold", bucket: str = "") -> str:
+    return f'{metric}{{job="{job}",instance="{instance}",le="{bucket}"}}'.replace(',le=""', "")
 
 
 def test_each_alert_has_a_case() -> None:
