@@ -176,10 +176,10 @@ impl<L: LogStore> RaftNode<L> {
     /// condition is needed because a new leader's commit index can be too low until the leader
     /// commits an entry of its own.
     pub(super) fn stop_abstaining_if_caught_up(&mut self) -> Result<(), StoreError> {
-        if !self.saved.abstains {
+        let raft = &self.raw.raft;
+        if !self.saved.abstains || raft.term == 0 {
             return Ok(());
         }
-        let raft = &self.raw.raft;
         let durable_commit = raft.raft_log.committed.min(raft.raft_log.persisted);
         let is_current = raft.raft_log.term(self.leader_commit) == Ok(raft.term);
         if self.leader_commit > durable_commit || !is_current {
