@@ -112,6 +112,7 @@ impl Bootstrap {
             cluster_status: ClusterStatus::new(id, may_bootstrap, !is_new),
             snapshots: OnceLock::new(),
             pipeline: sender.clone(),
+            commit_notices: Arc::default(),
             connector: Connector::open(&config.peer_tls, environment.clone(), leader_timeout)?,
         });
         if config.is_distributed() {
@@ -122,7 +123,9 @@ impl Bootstrap {
                 tokio::spawn(peers::accept(acceptor.clone(), port));
             }
         }
-        let shared = Arc::new(Shared::new(id, config, environment, security, audit, sender));
+        let notices = acceptor.commit_notices.clone();
+        let shared =
+            Arc::new(Shared::new(id, config, environment, security, audit, sender, notices));
         let accept =
             |(listener, kind)| tokio::spawn(listener::accept(shared.clone(), listener, kind));
         let mut accepting: Vec<_> = listeners.into_iter().map(accept).collect();

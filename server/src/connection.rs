@@ -3,6 +3,7 @@
 
 mod backlog;
 mod budget;
+mod commit_notices;
 mod connections;
 mod data_limit;
 mod handle;
@@ -17,6 +18,7 @@ pub mod watches;
 
 pub(crate) use backlog::Backlog;
 pub(crate) use budget::Charge;
+pub(crate) use commit_notices::CommitNotices;
 pub(crate) use connections::Connections;
 pub(crate) use data_limit::DataLimit;
 pub(crate) use handle::{AttachedSession, Connection, Output, Sink, Writer, write_now};

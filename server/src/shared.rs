@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use pinfold_proto::{Configuration, Member};
@@ -14,7 +14,9 @@ use tokio::time::Instant;
 
 use crate::audit::AuditLog;
 use crate::config::{Config, MemoryLimits, Settings};
-use crate::connection::{Backlog, Connections, DataLimit, Lease, Reads, RequestMemory};
+use crate::connection::{
+    Backlog, CommitNotices, Connections, DataLimit, Lease, Reads, RequestMemory,
+};
 use crate::environment::{Environment, ServerClock};
 use crate::lock::lock;
 use crate::message::Message;
@@ -90,6 +92,7 @@ pub(crate) struct Shared {
     pub(crate) quorum: Mutex<Quorum>,
     service: Mutex<Service>,
     pub(crate) lease: Lease,
+    pub(crate) commit_notices: Arc<CommitNotices>,
     /// The time at which the pipeline last ran its timers, in milliseconds on the monotonic clock.
     /// It is 0 until the pipeline starts.
     heartbeat_ms: AtomicI64,
@@ -108,6 +111,7 @@ impl Shared {
         security: Security,
         audit: Option<AuditLog>,
         pipeline: UnboundedSender<Message>,
+        commit_notices: Arc<CommitNotices>,
     ) -> Shared {
         let listed = config.ensemble.founders().voters.len();
         let missing = if config.ensemble.has_peers() { listed } else { 0 };
@@ -116,6 +120,7 @@ impl Shared {
         Shared {
             id,
             lease: Lease::new(&config, &environment),
+            commit_notices,
             backlog: Backlog::new(config.limits.outstanding_requests, memory.outstanding),
             data_limit: DataLimit::new(memory.data, config.limits.enforce_quota),
             request_memory: RequestMemory::new(memory.partial_requests, config.limits.frame_bytes),

@@ -33,6 +33,8 @@ pub use consensus::{
 #[doc(hidden)] // Only exported for the server.
 pub use leader_query::{ConfirmedLeader, LeaderQuery};
 pub use membership::{Membership, MembershipChange, MembershipStep};
+#[doc(hidden)] // Only exported for the server.
+pub use message::commit_notice;
 pub use node::RaftNode;
 pub use store::{EntryKind, HardState, LogEntry, LogStore, SnapshotMeta, Start, StoreError};
 

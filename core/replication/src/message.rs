@@ -97,6 +97,17 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Message, Error> {
         .ok_or_else(|| invalid("a field has an invalid value"))
 }
 
+/// Returns the commit index if `bytes` is a leader's notice that all entries that it has sent are
+/// committed. This is cheap for any other message.
+#[doc(hidden)]
+pub fn commit_notice(bytes: &[u8]) -> Option<u64> {
+    /// An append message that is larger has entries.
+    const MAX_BYTES: usize = 100;
+    let message = (bytes.len() <= MAX_BYTES).then(|| decode(bytes).ok())??;
+    (message.get_msg_type() == MessageType::MsgAppend && message.commit == message.index)
+        .then_some(message.commit)
+}
+
 /// Decodes the fields that follow the version. Returns `None` if the input is truncated and
 /// `Some(None)` if a field is invalid.
 fn decode_fields(input: &mut &[u8]) -> Option<Option<Message>> {

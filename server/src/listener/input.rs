@@ -146,7 +146,12 @@ impl<'a, R: AsyncRead + Unpin> Input<'a, R> {
     /// Reads more bytes into the buffer. Returns `false` if the connection must be closed.
     pub(super) async fn fill_buffer(&mut self) -> bool {
         match self.receiver.receive().await {
-            Received::Data => self.pass_link(self.connection.session_id()).await,
+            Received::Data => {
+                if self.shared.commit_notices.is_pending() {
+                    Box::pin(self.shared.commit_notices.wait()).await;
+                }
+                self.pass_link(self.connection.session_id()).await
+            }
             Received::Closed => false,
             Received::Stalled => {
                 self.shared.statistics.stalled_requests_closed.add(1);

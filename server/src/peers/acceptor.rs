@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use pinfold_replication::{NodeId, StoreError};
+use pinfold_replication::{NodeId, StoreError, commit_notice};
 use pinfold_storage::SnapshotStore;
 use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc::UnboundedSender;
@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::config::Member;
-use crate::connection::{Port, max_peer_handshakes};
+use crate::connection::{CommitNotices, Port, max_peer_handshakes};
 use crate::environment::Socket;
 use crate::message::{Capabilities, Frame, Message};
 use crate::peers::cluster_status::ClusterStatus;
@@ -38,6 +38,7 @@ pub(crate) struct Acceptor {
     /// ensemble.
     pub(crate) snapshots: OnceLock<SnapshotStore>,
     pub(crate) pipeline: UnboundedSender<Message>,
+    pub(crate) commit_notices: Arc<CommitNotices>,
     pub(crate) connector: Connector,
 }
 
@@ -111,6 +112,11 @@ impl Acceptor {
             while let Some(mut frame) = Frame::decode(&mut input).map_err(std::io::Error::other)? {
                 if let Frame::ConfiguredMembers(members) = &mut frame {
                     fix_relative_host(members.members.get_mut(&hello.from), address);
+                }
+                if let Frame::Raft(bytes) = &frame
+                    && let Some(index) = commit_notice(bytes)
+                {
+                    self.commit_notices.announce(index);
                 }
                 let Some(frame) =
                     self.store(&mut incoming, frame).map_err(std::io::Error::other)?

@@ -159,6 +159,7 @@ impl Pipeline {
             let done = positions.len() - unapplied;
             if let Some(&(index, term, _)) = positions[..done].last() {
                 self.consensus.applied(index);
+                self.shared.commit_notices.settle(index);
                 (self.log.last.index, self.log.last.term) = (index, term);
                 let bytes = positions[..done].iter().map(|(_, _, bytes)| bytes).sum();
                 self.count_applied(done as u64, bytes);

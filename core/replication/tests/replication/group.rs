@@ -6,7 +6,7 @@ use crate::memory::MemoryLog;
 use bytes::Bytes;
 use pinfold_replication::{
     Committed, Consensus, Error, HardState, MembershipChange, MembershipStep, NodeConfig, NodeId,
-    Outgoing, RaftNode, Role,
+    Outgoing, RaftNode, Role, commit_notice,
 };
 
 pub(crate) struct Group {
@@ -92,6 +92,22 @@ fn three_servers_agree_and_only_the_leader_accepts_proposals() {
     for id in [1, 2, 3] {
         assert_eq!(group.data(id), ["one"]);
     }
+}
+
+#[test]
+fn leader_announces_a_commit_that_no_entry_follows() {
+    let mut group = Group::new(&[1, 2, 3], &[1, 2, 3]);
+    group.nodes.get_mut(&1).unwrap().campaign().unwrap();
+    group.run_until_idle();
+    group.delayed_appends = Some(Vec::new());
+    group.propose(1, "one").unwrap();
+    for append in group.delayed_appends.replace(Vec::new()).unwrap() {
+        assert_eq!(commit_notice(&append.bytes), None);
+        group.nodes.get_mut(&append.to).unwrap().step(&append.bytes).unwrap();
+    }
+    group.run_until_idle();
+    let notices = group.delayed_appends.unwrap().into_iter().map(|it| commit_notice(&it.bytes));
+    assert_eq!(notices.collect::<Vec<_>>(), [Some(2); 2]);
 }
 
 #[test]
