@@ -87,7 +87,7 @@ impl Bootstrap {
         if config.is_distributed() {
             // Starting a segment blocks the pipeline for several syncs. With equal sizes, the
             // followers would block right after their leader.
-            environment.log.segment_bytes -= environment.log.segment_bytes / 32 * (id % 8) as u32;
+            environment.log.segment_bytes -= environment.log.segment_bytes / 16 * (id % 8) as u32;
         }
         let listeners = listen(&mut config, &environment)?;
         let ports = HttpPort::open_all(&config, &environment)?;

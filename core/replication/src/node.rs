@@ -398,6 +398,10 @@ impl<L: LogStore> Consensus for RaftNode<L> {
                 return Ok(());
             }
             MessageType::MsgRequestPreVote => self.yield_to(&message),
+            // This answers a request from before a crash. Winning now would skip saving the term.
+            MessageType::MsgRequestVoteResponse if self.raw.raft.term != self.saved.term => {
+                return Ok(());
+            }
             _ => {}
         }
         let result = match message.get_msg_type() {
@@ -428,7 +432,6 @@ impl<L: LogStore> Consensus for RaftNode<L> {
         if self.would_lead_too_early() {
             return;
         }
-        self.extend_election_timeout();
         if self.saved.abstains {
             // This server must not start an election. We only advance its election timer and skip
             // the `raft` tick.
@@ -436,8 +439,8 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             return;
         }
         self.step_down_if_stalled();
-        self.raw.tick();
-        self.reset_election_timeout();
+        self.hand_over_if_disk_hangs();
+        self.tick_with_extension();
     }
 
     fn campaign(&mut self) -> Result<(), Error> {

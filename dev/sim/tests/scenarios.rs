@@ -93,12 +93,12 @@ fn planted_timing_bugs_are_caught() {
 
 /// Returns the seeds whose first fault is this variant of slow disks.
 fn slow_disk_seeds(variant: u64) -> impl Iterator<Item = u64> {
-    (4 + 8 * variant..600).step_by(8 * 7)
+    (4 + 8 * variant..600).step_by(8 * 10)
 }
 
 #[test]
 fn ensemble_keeps_serving_on_slow_disks() {
-    for seed in (0..7).flat_map(|variant| slow_disk_seeds(variant).next()) {
+    for seed in (0..10).flat_map(|variant| slow_disk_seeds(variant).next()) {
         run(&RunConfig { seed, seconds: 40, ..REQUESTS }).unwrap_or_else(|it| panic!("{it}"));
     }
 }

@@ -138,7 +138,7 @@ impl Pipeline {
     /// Tells the consensus layer how slow the disk is.
     ///
     /// A sync that hangs yields no measurement. The estimate then decays until the pipeline blocks
-    /// in that sync, and the other servers replace this one as the leader.
+    /// in that sync, and the health checks report the stall.
     fn estimate_sync_time(&mut self) {
         if !self.shared.config.is_distributed()
             || self.shared.environment.is_planted(Fault::BlockingSyncs)

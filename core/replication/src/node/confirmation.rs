@@ -24,11 +24,12 @@ impl<L: LogStore> RaftNode<L> {
     }
 
     /// Answers a heartbeat with a query, and follows the leader that answers the query. Ignores all
-    /// other messages.
+    /// other messages. Each query causes a heartbeat, so there is at most one query per tick.
     pub(super) fn seek_confirmation(&mut self, message: &Message) {
         let query = LeaderQuery { id: self.id(), nonce: self.seed };
         let raft = &mut self.raw.raft;
-        if message.get_msg_type() == MessageType::MsgHeartbeat {
+        if message.get_msg_type() == MessageType::MsgHeartbeat && raft.election_elapsed > 0 {
+            raft.election_elapsed = 0;
             raft.msgs.push(query.message(translate::id_from_raft(message.from)));
         } else if let Some(leader) = query.leader_in(message) {
             let state = leader.hard_state(0, 0);

@@ -37,6 +37,11 @@ impl ElectionTimer {
         self.sync_ticks > 0
     }
 
+    /// Returns the time for which the disk may keep a healthy server from making progress.
+    pub(super) fn tolerance(&self) -> usize {
+        SILENT_SYNCS * self.sync_ticks
+    }
+
     pub(super) fn begin_term(&mut self) {
         self.backoff = self.next_backoff;
         self.next_backoff = (2 * self.backoff).clamp(MIN_BACKOFF_TICKS, MAX_BACKOFF_TICKS);
@@ -79,35 +84,47 @@ impl<L: LogStore> RaftNode<L> {
         self.raw.raft.set_randomized_election_timeout(self.election_ticks + jitter);
     }
 
-    /// Stops the election timer just before the minimum timeout, until the extension is used up.
-    /// Meanwhile, a follower rejects candidates, and a leader does not check its quorum. Call this
-    /// before every tick.
-    pub(super) fn extend_election_timeout(&mut self) {
+    /// Advances `raft` by one tick, with the extended election timeout.
+    ///
+    /// The extension postpones this server's campaign, and a leader's check of its quorum. It does
+    /// not postpone a vote, because one slow disk would then delay every failover.
+    pub(super) fn tick_with_extension(&mut self) {
         let (raft, timer) = (&mut self.raw.raft, &mut self.timer);
         let has_leader = raft.leader_id != INVALID_ID;
         if has_leader && raft.commit_to_current_term() {
             (timer.backoff, timer.next_backoff) = (0, 0);
         }
-        if raft.election_elapsed + 1 < self.election_ticks {
+        let is_leader = raft.state == StateRole::Leader;
+        let timeout =
+            if is_leader { self.election_ticks } else { raft.randomized_election_timeout() };
+        if raft.election_elapsed + 1 < timeout {
             let syncs = if has_leader { SILENT_SYNCS } else { VOTE_SKEW_SYNCS };
             timer.remaining = timer.backoff.max(syncs * timer.sync_ticks);
-        } else if timer.remaining > 0 && !timer.is_fixed {
+        } else if timer.remaining == 0 || timer.is_fixed {
+            timer.backoff = 0;
+        } else if is_leader {
+            // The tick must still send the heartbeats.
             timer.remaining -= 1;
             raft.election_elapsed -= 1;
         } else {
-            timer.backoff = 0;
+            timer.remaining -= 1;
+            raft.election_elapsed += 1;
+            return;
         }
+        self.raw.tick();
+        self.reset_election_timeout();
     }
 
-    /// Ends this server's pre-vote if a suitable server with a lower ID has begun one too. If both
-    /// won, they would split the vote, which takes another round of syncs to resolve.
+    /// Prepares this server for a pre-vote request in two cases that would prolong an election.
+    ///
+    /// If the candidate is this server's leader, it has stepped down. If this server has begun a
+    /// pre-vote too, the higher ID yields, because two winners would split the vote.
     pub(super) fn yield_to(&mut self, request: &Message) {
         let raft = &mut self.raw.raft;
-        if raft.state == StateRole::PreCandidate
+        let is_rival = raft.state == StateRole::PreCandidate
             && request.from < raft.id
-            && request.term > raft.term
-            && raft.raft_log.is_up_to_date(request.index, request.log_term)
-        {
+            && raft.raft_log.is_up_to_date(request.index, request.log_term);
+        if request.term > raft.term && (is_rival || request.from == raft.leader_id) {
             raft.become_follower(raft.term, INVALID_ID);
         }
     }

@@ -30,6 +30,8 @@ struct Batch {
     has_entries: bool,
     /// The messages that acknowledge these writes or earlier ones.
     acks: Vec<Message>,
+    /// The number of ticks for which the sync has been running.
+    ticks: usize,
 }
 
 impl Writes {
@@ -113,6 +115,22 @@ impl<L: LogStore> RaftNode<L> {
             if self.writes.syncing.as_ref().is_some_and(|batch| batch.has_entries) {
                 self.tail().store.begin_sync();
             }
+        }
+    }
+
+    /// Transfers the leadership if the running sync takes much longer than usual, while the
+    /// followers keep committing. Call this on every tick.
+    pub(super) fn hand_over_if_disk_hangs(&mut self) {
+        let Some(batch) = &mut self.writes.syncing else { return };
+        batch.ticks += 1;
+        let log = &self.raw.raft.raft_log;
+        if batch.ticks > self.election_ticks + self.timer.tolerance()
+            && log.committed > log.persisted
+            && !self.is_busy()
+            && let Some(successor) = self.successors().first()
+        {
+            tracing::warn!(successor, "transferring the leadership: a log sync does not finish");
+            self.transfer_leader(*successor);
         }
     }
 

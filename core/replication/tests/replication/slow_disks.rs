@@ -73,3 +73,23 @@ fn simultaneous_campaigns_do_not_split_the_vote() {
     group.run_until_idle();
     assert_eq!(group.leader(), Some(2));
 }
+
+#[test]
+fn follower_with_a_slow_disk_does_not_delay_a_failover() {
+    let mut group = slow_group(0);
+    group.nodes.get_mut(&3).unwrap().set_sync_ticks(40);
+    group.nodes.remove(&1);
+    group.tick(20);
+    assert_eq!(group.leader(), Some(2));
+}
+
+#[test]
+fn leader_whose_sync_hangs_transfers_the_leadership() {
+    let mut group = slow_group(1);
+    group.propose(1, "committed without the leader").unwrap();
+    [2, 3].into_iter().for_each(|id| end_sync(&mut group, id));
+    group.tick(10);
+    assert_eq!(group.leader(), Some(1));
+    group.tick(10);
+    assert_eq!(group.leader(), Some(2));
+}

@@ -48,6 +48,12 @@ pub(crate) enum Incident {
         has_fast_follower: bool,
     },
     FreezeLeader,
+    /// Delays one sync of a follower, and then freezes the leader.
+    DelayFollowerAndFreezeLeader,
+    /// Delays one sync of every follower.
+    DelayFollowers,
+    /// Makes one sync of the leader hang.
+    HangLeaderDisk,
 }
 
 impl SlowDisks {
@@ -59,13 +65,16 @@ impl SlowDisks {
         }
         let mut random = Random::new(seed ^ 0x510);
         let kill = |has_fast_follower| Some(Incident::KillLeader { has_fast_follower });
-        let (sync_ms, incident) = match seed / 8 % 7 {
+        let (sync_ms, incident) = match seed / 8 % 10 {
             0 => (1000, None),
             1 => (0, Some(Incident::Stall { duration_ms: 4000 })),
             2 => (400, kill(true)),
             3 => (0, kill(false)),
             4 => (300 + random.below(701), kill(false)),
             5 => (400, Some(Incident::FreezeLeader)),
+            6 => (0, Some(Incident::DelayFollowerAndFreezeLeader)),
+            7 => (0, Some(Incident::DelayFollowers)),
+            8 => (400, Some(Incident::HangLeaderDisk)),
             _ => (50 + random.below(951), None),
         };
         Some(SlowDisks { sync_ms, incident })

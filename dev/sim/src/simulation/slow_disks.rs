@@ -15,6 +15,11 @@ const PREPARATION_MS: u64 = 300;
 const SLOW_MS: u64 = 19_000;
 /// The time from the start of the slow period to its incident.
 const INCIDENT_AFTER_MS: u64 = 4000;
+/// The duration of a sync that an incident delays.
+const DELAYED_SYNC_MS: u64 = 2000;
+const HUNG_SYNC_MS: u64 = 12_000;
+/// The time within which a busy server starts its next sync.
+const NEXT_SYNC_MS: u64 = 500;
 /// The longest sync with which sessions of 10 s survive the loss of the leader.
 const MAX_FAILOVER_SYNC_MS: u64 = 400;
 
@@ -26,6 +31,7 @@ impl Simulation {
         let outage_ms = match disks.incident {
             None => 0,
             Some(Incident::Stall { duration_ms }) => duration_ms,
+            Some(Incident::DelayFollowers | Incident::HangLeaderDisk) => 4000,
             Some(_) => 3000 + 3 * disks.sync_ms,
         };
         let requirement = Requirement {
@@ -62,6 +68,23 @@ impl Simulation {
             }
             Incident::KillLeader { .. } => self.crash(leader, CrashKind::Process, remaining_ms),
             Incident::FreezeLeader => self.pause(leader, remaining_ms),
+            Incident::DelayFollowerAndFreezeLeader => {
+                self.delay_next_sync(self.resolve(Target::Follower(0)), DELAYED_SYNC_MS);
+                let freeze = FollowUp::Incident(Incident::FreezeLeader);
+                self.schedule_after(DELAYED_SYNC_MS + 300, freeze);
+            }
+            Incident::DelayFollowers => {
+                for id in (1..=self.config.initial_servers()).filter(|id| *id != leader) {
+                    self.delay_next_sync(id, DELAYED_SYNC_MS);
+                }
+            }
+            Incident::HangLeaderDisk => self.delay_next_sync(leader, HUNG_SYNC_MS),
         }
+    }
+
+    /// Makes the next sync of a busy server take `sync_ms`. Afterwards its disk is fast.
+    fn delay_next_sync(&mut self, server: u64, sync_ms: u64) {
+        self.server(server).disk.set_sync_ms(sync_ms);
+        self.schedule_after(NEXT_SYNC_MS, FollowUp::SlowDisk(server));
     }
 }
