@@ -244,6 +244,9 @@ fn preallocate(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{Arc, mpsc};
+    use std::task::{Context, Poll, Wake};
+
     use super::{
         Errno, File, FileSystem, OsFile, OsFileSystem, OsLock, RECLAIM_STEP_BYTES, fs, preallocate,
     };
@@ -306,13 +309,13 @@ mod tests {
 
     #[test]
     fn background_sync_wakes_its_task_and_reports_its_error() {
-        struct Signal(std::sync::mpsc::Sender<()>);
-        impl std::task::Wake for Signal {
+        struct Signal(mpsc::Sender<()>);
+        impl Wake for Signal {
             fn wake(self: Arc<Self>) {
                 let _ = self.0.send(());
             }
         }
-        let (signal, woken) = std::sync::mpsc::channel();
+        let (signal, woken) = mpsc::channel();
         let waker = Arc::new(Signal(signal)).into();
         // Syncing `/dev/null` always fails.
         let file = OsFile::new(fs::File::open("/dev/null").unwrap());
