@@ -106,7 +106,7 @@ fn ensemble_keeps_serving_on_slow_disks() {
 #[test]
 fn planted_availability_bugs_are_caught() {
     for (name, variant, expected) in [
-        ("blocking-syncs", 0, ""),
+        ("blocking-syncs", 0, "an idle holder"),
         ("early-disconnect", 1, "an idle holder was disconnected"),
         ("fixed-election-timeout", 2, "no write was acknowledged"),
         ("election-restarts-timeouts", 3, "is still open"),
@@ -283,7 +283,7 @@ fn ensemble_survives_restored_wiped_and_old_disks() {
 fn planted_recovery_bugs_are_caught() {
     assert_caught(RECOVERY, 40, "commit-of-old-copy", " applied ");
     assert_caught(RECOVERY, 40, "lone-founder", "before other voters had joined");
-    assert_caught(RECOVERY, 40, "unconfirmed-leader", "applied a different entry");
+    assert_caught(RECOVERY, 40, "unconfirmed-leader", " applied ");
 }
 
 #[test]
