@@ -967,7 +967,8 @@ typedef struct pinfold_client_options_t {
     uint32_t host_silence_ms;
     /**
      * The ACL of every znode that a recipe creates, and of every create that passes no ACL. If
-     * unset, these znodes grant all permissions to everyone. NULL leaves it unset.
+     * unset, the znodes of a task queue get the queue's ACL, and other znodes grant all
+     * permissions to everyone. NULL leaves it unset.
      */
     const pinfold_acl_t *default_acl;
     /** The number of elements in `default_acl`. */

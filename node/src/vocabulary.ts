@@ -809,7 +809,8 @@ export interface ClientOptions {
   hostSilenceMs?: number | undefined;
   /**
    * The ACL of every znode that a recipe creates, and of every create that passes no ACL. If unset,
-   * these znodes grant all permissions to everyone. Default: null.
+   * the znodes of a task queue get the queue's ACL, and other znodes grant all permissions to
+   * everyone. Default: null.
    */
   defaultAcl?: readonly Acl[] | null | undefined;
   /**

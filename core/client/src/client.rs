@@ -2,6 +2,7 @@
 
 mod builder;
 mod convert;
+pub(crate) mod inherited_acl;
 mod range;
 mod retry;
 mod size;
@@ -18,7 +19,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::pending::Pending;
 use crate::session::chain::SessionChain;
-use crate::shared::{Call, Completion, Shared};
+use crate::shared::{Call, Completion, Shared, default_acl};
 use crate::watches::{Target, WatchKey};
 use crate::{
     Error, ErrorKind, MultiOp, MultiResult, Options, ReadOp, ReadResult, Request, Response,
@@ -26,6 +27,7 @@ use crate::{
 };
 pub use builder::ClientBuilder;
 use convert::{to_children, to_created, to_data, to_exists, to_nullable, to_stat};
+use inherited_acl::InheritedAcl;
 
 /// A handle to a ZooKeeper session.
 ///
@@ -57,6 +59,7 @@ pub struct Client {
     shared: Arc<Shared>,
     /// Whether this handle switches to the client's new session when the current session expires.
     auto_renew: bool,
+    inherited_acl: Option<Arc<InheritedAcl>>,
 }
 
 /// The result of creating a node.
@@ -139,7 +142,8 @@ impl Client {
     #[must_use]
     pub fn living(&self) -> Client {
         let shared = self.chain.current_or_next();
-        Client { chain: self.chain.clone(), shared, auto_renew: false }
+        let (chain, inherited_acl) = (self.chain.clone(), self.inherited_acl.clone());
+        Client { chain, shared, auto_renew: false, inherited_acl }
     }
 
     /// Keeps this client's sessions suspended during an outage of any length, until a server
@@ -203,7 +207,10 @@ impl Client {
     }
 
     /// Creates a call, which is bound to the current session unless this handle renews it.
-    fn call(&self, request: Request, completion: Completion) -> Call {
+    fn call(&self, mut request: Request, completion: Completion) -> Call {
+        let inherited = self.inherited_acl();
+        let acl = inherited.as_deref().unwrap_or(&self.options().default_acl);
+        default_acl::apply(&mut request, acl);
         Call { outlives_session: self.auto_renew, ..Call::new(request, completion) }
     }
 

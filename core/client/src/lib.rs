@@ -68,6 +68,8 @@ mod connector;
 mod error;
 mod event;
 mod hosts;
+#[doc(hidden)]
+pub mod internal;
 mod options;
 mod pending;
 #[cfg(feature = "fuzz")]

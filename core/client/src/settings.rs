@@ -86,10 +86,6 @@ impl Settings {
         if let Some(limit) = self.unread_event_limit {
             options.unread_event_limit = limit as usize;
         }
-        if let Some(acl) = self.default_acl {
-            let entries = acl.into_iter().map(|it| Acl::new(it.perms, it.scheme, it.id));
-            options.default_acl = entries.collect();
-        }
         options.auth = self.auth.unwrap_or(options.auth);
         options.read_only = self.read_only.unwrap_or(options.read_only);
         options.renew_session = self.renew_session.unwrap_or(options.renew_session);
@@ -100,7 +96,10 @@ impl Settings {
             (Some(_), None) => return Err("sasl_user requires sasl_password".to_owned()),
             (None, Some(_)) => return Err("sasl_password requires sasl_user".to_owned()),
         };
-        Ok(ClientBuilder::from(options))
+        let builder = ClientBuilder::from(options);
+        let Some(acl) = self.default_acl else { return Ok(builder) };
+        let entries = acl.into_iter().map(|it| Acl::new(it.perms, it.scheme, it.id));
+        Ok(builder.with_default_acl(entries.collect()))
     }
 }
 

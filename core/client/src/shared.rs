@@ -5,7 +5,7 @@
 
 mod clock;
 mod config;
-mod default_acl;
+pub(crate) mod default_acl;
 mod identity;
 mod last_failure;
 mod lifecycle;
@@ -128,9 +128,8 @@ impl Shared {
         self.push(call, true).map(|wake| self.queue.wake(wake, || self.caller_may_poll()))
     }
 
-    fn push(&self, mut call: Call, in_turn: bool) -> Result<Wake, Error> {
+    fn push(&self, call: Call, in_turn: bool) -> Result<Wake, Error> {
         let Config { options, hosts, .. } = &self.config;
-        default_acl::apply(&mut call.request, &options.default_acl);
         call.request.check(options.max_request, hosts.chroot.len())?;
         let closing_error = || Error::session_ended(self.lifecycle.closed_state());
         self.queue.push(call, options.in_flight_limit, in_turn, closing_error)

@@ -6,3 +6,4 @@ pub use crate::lock::hold::DISMISSED;
 pub use crate::lock::run::{dismiss, ends_term, log_overrun, resign, wait_for_loss};
 pub use crate::lock::terms::{OnExpiredClient, terms};
 pub use crate::tasks::claim::claim::drop_undelivered;
+pub use crate::tasks::layout::acl::QUEUE_ACL_LIFETIME;

@@ -58,7 +58,8 @@
 //!    uses a single recursive watch.
 //!
 //! The recipes create every znode with `Acl::client_default()`, which the client replaces with its
-//! `default_acl` option. `cargo x check tidy` rejects the open ACL in this crate's sources.
+//! `default_acl` option. Without that option, the znodes of a task queue get the queue's ACL.
+//! `cargo x check tidy` rejects the open ACL in this crate's sources.
 //!
 //! # Module layers
 //!

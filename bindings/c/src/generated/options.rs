@@ -89,7 +89,8 @@ pub struct pinfold_client_options_t {
     /// clients can acquire its locks, leadership and tasks. 0 disables the check. Defaults to 0.
     pub host_silence_ms: u32,
     /// The ACL of every znode that a recipe creates, and of every create that passes no ACL. If
-    /// unset, these znodes grant all permissions to everyone. NULL leaves it unset.
+    /// unset, the znodes of a task queue get the queue's ACL, and other znodes grant all
+    /// permissions to everyone. NULL leaves it unset.
     pub default_acl: *const pinfold_acl_t,
     /// The number of elements in `default_acl`.
     pub default_acl_count: usize,

@@ -113,7 +113,8 @@ pub(super) static OPTIONS: &[Arg] = &[
         Kind::AclList,
         Default::Null,
         "The ACL of every znode that a recipe creates, and of every create that passes no ACL. If \
-         unset, these znodes grant all permissions to everyone.",
+         unset, the znodes of a task queue get the queue's ACL, and other znodes grant all \
+         permissions to everyone.",
     ),
     opt(
         "max_request_bytes",

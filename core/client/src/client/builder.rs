@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::session::chain::SessionChain;
 use crate::shared::{Config, Shared};
-use crate::{Client, Error, ErrorKind, Options, Sink};
+use crate::{Acl, Client, Error, ErrorKind, Options, Sink};
 
 /// The complete configuration of a [`Client`].
 ///
@@ -16,11 +16,13 @@ use crate::{Client, Error, ErrorKind, Options, Sink};
 #[derive(Debug, Clone)]
 pub struct ClientBuilder {
     options: Options,
+    /// Whether the application has chosen the default ACL.
+    pub(super) has_default_acl: bool,
 }
 
 impl From<Options> for ClientBuilder {
     fn from(options: Options) -> ClientBuilder {
-        ClientBuilder { options }
+        ClientBuilder { has_default_acl: options.default_acl != Acl::open_unsafe(), options }
     }
 }
 
@@ -33,6 +35,16 @@ impl Deref for ClientBuilder {
 }
 
 impl ClientBuilder {
+    /// Sets [`Options::default_acl`].
+    ///
+    /// Unlike that field, this method can also choose [`Acl::open_unsafe`] for the znodes of a task
+    /// queue, which otherwise get the queue's ACL.
+    #[must_use]
+    pub fn with_default_acl(mut self, acl: Vec<Acl>) -> ClientBuilder {
+        (self.options.default_acl, self.has_default_acl) = (acl, true);
+        self
+    }
+
     /// Creates a client and waits until its session is connected.
     ///
     /// # Errors
@@ -54,7 +66,7 @@ impl ClientBuilder {
         let auto_renew = config.options.renew_session;
         let shared = Arc::new(Shared::new(config, sink));
         let chain = SessionChain::start(runtime, shared.clone());
-        Ok(Client { chain, shared, auto_renew })
+        Ok(Client { chain, shared, auto_renew, inherited_acl: None })
     }
 
     /// Returns the configuration of a new session that authenticates with `auth`.

@@ -16,7 +16,9 @@ impl Client {
         let size = op.size(config.hosts.chroot.len());
         match op {
             MultiOp::Create { acl, .. } if Acl::is_client_default(acl) => {
-                size - acl_size(acl) + acl_size(&config.options.default_acl)
+                let inherited = self.inherited_acl();
+                let default = inherited.as_deref().unwrap_or(&config.options.default_acl);
+                size - acl_size(acl) + acl_size(default)
             }
             _ => size,
         }

@@ -38,7 +38,7 @@ fn is_digest_id(id: &str) -> bool {
 }
 
 /// Replaces every [`Acl::client_default`] in `request` with `default`.
-pub(super) fn apply(request: &mut Request, default: &[Acl]) {
+pub(crate) fn apply(request: &mut Request, default: &[Acl]) {
     let replace = |acl: &mut Vec<Acl>| {
         if Acl::is_client_default(acl) {
             default.clone_into(acl);
@@ -69,6 +69,10 @@ pub(super) fn explain(error: Error, options: &Options, has_credentials: bool) ->
         true => {
             "default_acl uses the scheme \"auth\", but this client has no identity; give it \
              digest or SASL credentials, or a TLS certificate"
+        }
+        false if needs_identity && has_certificate => {
+            "if the call passed no ACL, check the schemes and IDs in default_acl; the scheme \
+             \"auth\" needs an identity, and a certificate without a subject has none"
         }
         false => "if the call passed no ACL, check the schemes and IDs in default_acl",
     })

@@ -36,6 +36,7 @@
 //! derived from it. The server then rejects an operation that was meant for one of the previous
 //! assignments, even if the same worker holds the task again.
 
+pub(crate) mod acl;
 pub(crate) mod listing;
 
 use std::sync::Arc;
@@ -43,6 +44,7 @@ use std::sync::Arc;
 use percent_encoding::percent_decode_str;
 use pinfold_client::{Client, Error};
 
+use self::acl::QueueAcl;
 use crate::base::znode::{create_path, ensure_znodes};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::function_control::Setting;
@@ -53,6 +55,7 @@ use crate::tasks::record::row_id::RowId;
 pub(crate) struct Layout {
     /// The root path without a trailing slash. Empty if the root is `/`.
     root: Arc<str>,
+    acl: Arc<QueueAcl>,
 }
 
 /// The role of a znode under the queue's root.
@@ -75,7 +78,7 @@ pub(crate) enum QueueNode {
 
 impl Layout {
     pub(crate) fn new(root: &str) -> Layout {
-        Layout { root: root.trim_end_matches('/').into() }
+        Layout { root: root.trim_end_matches('/').into(), acl: Arc::default() }
     }
 
     /// Returns the root as a valid ZooKeeper path.
@@ -277,7 +280,11 @@ impl Layout {
 
     /// Creates the root, its ancestors and the queue's parent znodes if they do not exist.
     pub(crate) async fn prepare(&self, client: &Client) -> Result<(), Error> {
+        self.expire_acl();
+        self.inherit_acl(client).await?;
         create_path(client, self.root()).await?;
+        // If the root was missing, another client may have created it with an ACL.
+        self.inherit_acl(client).await?;
         let parents = [
             self.master(),
             self.workers(),

@@ -14,6 +14,7 @@ use pinfold_recipes::{
 use pinfold_server::embedded::Server;
 
 use crate::fixture::{children, next_assignment, start_master, start_worker};
+use crate::warnings::Warnings;
 
 /// The handles that keep ephemeral znodes alive until the test has examined them.
 type Handles = Vec<Box<dyn Any>>;
@@ -173,6 +174,95 @@ async fn no_recipe_creates_a_znode_that_another_identity_can_access() {
         let child = children(&app, &parent).await.pop().unwrap_or_else(|| panic!("no {kind}"));
         assert!(outsider.delete(&format!("{parent}/{child}"), -1).await.unwrap_err().is(NoAuth));
     }
+}
+
+#[tokio::test]
+async fn clients_without_a_default_acl_give_every_znode_the_acl_of_the_queue() {
+    let server = Server::start().unwrap();
+    let (mut team, mut clients) = (Vec::new(), Vec::new());
+    for user in ["app", "master", "worker"] {
+        team.push(entry_for(&server, user).await);
+        clients.push(connect(&server, user, Acl::open_unsafe()).await);
+    }
+    let app = &clients[0];
+    for path in ["/team", "/team/jobs", "/team/claims"] {
+        app.create(path, "", CreateMode::Persistent, &team).await.unwrap();
+    }
+    let outsider = connect(&server, "outsider", Acl::open_unsafe()).await;
+    let mut leaked = outsider.add_watch("/team", AddWatchMode::PersistentRecursive).await.unwrap();
+
+    let _handles = use_task_recipes(app, &clients[1], &clients[2]).await;
+
+    // The application's own znodes keep the client's default.
+    ensure_path(app, "/team/jobs/own").await.unwrap();
+    assert_eq!(leaked.next().await.unwrap().path, "/team/jobs/own");
+}
+
+#[tokio::test]
+async fn client_that_cannot_inherit_the_acl_keeps_working_and_warns() {
+    let (server, mut warnings) = (Server::start().unwrap(), Warnings::collect());
+    let (owner, web) = (entry_for(&server, "owner").await, entry_for(&server, "web").await);
+    let operator = connect(&server, "owner", Acl::creator_all()).await;
+    let client = connect(&server, "web", Acl::open_unsafe()).await;
+    for (perms, below, reason) in [
+        (Perms::ALL & !Perms::ADMIN, "", "may not copy"),
+        (Perms::ALL & !Perms::WRITE, "", "would not let the client use"),
+        (Perms::ALL, "/jobs", "a new root"),
+    ] {
+        let (path, acl) = (format!("/{perms}"), [owner.clone(), Acl { perms, ..web.clone() }]);
+        operator.create(&path, "", CreateMode::Persistent, &acl).await.unwrap();
+        let queue = TaskQueue::new(client.clone(), &format!("{path}{below}"));
+        let keyed = SubmitOptions { key: Some("key".into()), ..SubmitOptions::default() };
+        let task = queue.submit(Bytes::new(), keyed).await.unwrap();
+        queue.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
+        assert!(queue.result(&task).await.unwrap().result.is_ok());
+        warnings.wait_for(reason).await;
+    }
+}
+
+#[tokio::test]
+async fn reads_create_no_queue() {
+    let server = Server::start().unwrap();
+    let client = connect(&server, "reader", Acl::open_unsafe()).await;
+    let queue = TaskQueue::new(client.clone(), "/jobs");
+    let mut results = queue.results();
+    queue.metrics().await.unwrap();
+    assert_eq!(queue.forget_results(std::time::Duration::ZERO).await.unwrap(), 0);
+    assert_eq!(client.exists("/jobs").await.unwrap(), None);
+
+    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.unwrap();
+    queue.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
+    assert_eq!(results.next().await.unwrap().unwrap().task, task);
+}
+
+#[tokio::test]
+async fn task_runs_once_its_acl_is_repaired() {
+    let (server, mut warnings) = (Server::start().unwrap(), Warnings::collect());
+    let team = vec![entry_for(&server, "shop").await, entry_for(&server, "web").await];
+    let shop = connect(&server, "shop", team.clone()).await;
+    let web = connect(&server, "web", Acl::creator_all()).await;
+    let _master = start_master(&shop, "/assigned", "m").await;
+    let worker = start_worker(&shop, "/assigned", "w", 1).await;
+    let claims = TaskQueue::new(shop.clone(), "/claimed");
+    // After one task, the master and the claiming worker have listed their queues.
+    for root in ["/assigned", "/claimed"] {
+        pinfold_recipes::submit(&shop, root, "").await.unwrap();
+    }
+    worker.complete(&next_assignment(&worker).await, Bytes::new()).await.unwrap();
+    claims.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
+    let claim = tokio::spawn(async move { claims.claim("w").await.map(drop) });
+
+    let mut paths = Vec::new();
+    for root in ["/assigned", "/claimed"] {
+        let task = pinfold_recipes::submit(&web, root, "").await.unwrap();
+        paths.push(format!("{root}/tasks/{task}"));
+    }
+    warnings.wait_for("NO_AUTH").await;
+    for path in paths {
+        web.set_acl(&path, &team, -1).await.unwrap();
+    }
+    next_assignment(&worker).await;
+    claim.await.unwrap().unwrap();
 }
 
 #[tokio::test]

@@ -146,6 +146,7 @@ async fn forbidden_root_error_includes_the_path() {
         assert!(error.to_string().contains(&root), "{error}");
     }
     // Once the queue's znodes exist, a client can use them without permission to create them.
+    owner.set_acl(&root, &Acl::open_unsafe(), -1).await.unwrap();
     TaskQueue::new(owner.clone(), &root).submit(body("p"), without_backoff(1)).await.unwrap();
     set_permissions(&owner, &root, READ).await;
     assert_eq!(queue.claim("w").await.unwrap().payload, "p");

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::Args;
 use pinfold_client::settings::text;
-use pinfold_client::{Client, ErrorCode, Options, Sasl};
+use pinfold_client::{Client, ClientBuilder, ErrorCode, Options, Sasl};
 use pinfold_proto::path;
 
 use super::Failure;
@@ -118,7 +118,7 @@ pub(crate) struct Session {
     sasl_user: Option<String>,
     /// Sets the ACL of the znodes that the command creates, as SCHEME:ID:PERMISSIONS,... Use
     /// auth::cdrwa to admit only the identities that pinfold authenticates as. Copied znodes keep
-    /// their own ACL [default: world:anyone:cdrwa].
+    /// their own ACL [default: the queue's ACL in a task queue, and otherwise world:anyone:cdrwa].
     #[arg(long, env = "PINFOLD_DEFAULT_ACL", value_name = "ACL", value_delimiter = ',')]
     default_acl: Vec<String>,
     /// Limits the size of a request. Set this to the servers' jute.maxbuffer [default:
@@ -137,7 +137,7 @@ impl Session {
         &self,
         cancel: impl Future<Output = T>,
     ) -> Result<ControlFlow<T, Client>, Failure> {
-        let client = Client::start(self.options()?, None)?;
+        let client = self.builder()?.start(None)?;
         tokio::select! {
             biased;
             cancel = cancel => {
@@ -188,7 +188,7 @@ impl Session {
         }
         options.tls = self.tls.options();
         options.max_request = self.max_request();
-        if !self.default_acl.is_empty() {
+        if self.has_default_acl() {
             let acl = text::acl(self.default_acl.iter().map(String::as_str));
             options.default_acl = acl.map_err(invalid("--default-acl"))?;
         }
@@ -199,6 +199,19 @@ impl Session {
             options.sasl = Some(Sasl::digest_md5(user, password));
         }
         Ok(options)
+    }
+
+    /// Builds the options like [`Session::options`]. Unlike those, the result distinguishes an open
+    /// `--default-acl` from none.
+    pub(crate) fn builder(&self) -> Result<ClientBuilder, Failure> {
+        let options = self.options()?;
+        let acl = self.has_default_acl().then(|| options.default_acl.clone());
+        Ok(acl.into_iter().fold(options.into(), ClientBuilder::with_default_acl))
+    }
+
+    /// Returns `true` if the command line or the environment sets a default ACL.
+    pub(crate) fn has_default_acl(&self) -> bool {
+        !self.default_acl.is_empty()
     }
 
     /// Returns the maximum size of a request, in bytes.

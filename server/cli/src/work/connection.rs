@@ -36,7 +36,10 @@ impl QueueConnection {
         if let Some(hosts) = hosts.or(app.hosts.as_deref()) {
             hosts.clone_into(&mut options.hosts);
         }
-        let options = client_options::combine(options, app.client.clone(), &arguments.given)?;
+        let mut options = client_options::combine(options, app.client.clone(), &arguments.given)?;
+        if arguments.session.has_default_acl() {
+            options = options.clone().with_default_acl(options.default_acl.clone());
+        }
         if arguments.dev && (options.tls.is_some() || options.sasl.is_some()) {
             return Err(Failure::System(
                 "the server of --dev has no TLS or SASL; remove those options from the App, the \
@@ -104,16 +107,10 @@ async fn connect(options: ClientBuilder) -> Result<Client, Error> {
         let hosts = &client.options().hosts;
         tracing::warn!(hosts, "waiting for a server; use --dev to start a temporary one");
     }
-    let mut last_reason = String::new();
     loop {
         match client.connected().await {
-            Err(error) if error.kind() == ErrorKind::NotConnected => {
-                if last_reason != error.message() {
-                    tracing::warn!(%error, "cannot connect; still trying");
-                    error.message().clone_into(&mut last_reason);
-                }
-                sleep(RETRY_DELAY).await;
-            }
+            // The client logs the reason.
+            Err(error) if error.kind() == ErrorKind::NotConnected => sleep(RETRY_DELAY).await,
             connected => return connected.map(|()| client),
         }
     }

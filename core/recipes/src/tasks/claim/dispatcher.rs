@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, join_all, try_join_all};
+use futures::future::{BoxFuture, OptionFuture, join_all, try_join_all};
 use futures::stream::{FuturesUnordered, SelectAll, StreamExt};
 use pinfold_client::{AddWatchMode, Client, Error, EventKind, SessionState, Watch, WatchEvent};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -27,6 +27,7 @@ use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::orphans::reclaim_orphans;
 use crate::tasks::claim::policy::ClaimPolicy;
 use crate::tasks::layout::{Layout, QueueNode};
+use crate::tasks::master::backlog::hidden::HiddenTasks;
 use crate::tasks::master::backlog::{AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready};
 use crate::tasks::master::graph::Graph;
 use crate::tasks::master::requests::decode_task;
@@ -95,6 +96,8 @@ pub(super) struct Dispatcher {
     /// Whether the dispatcher has warned that it skips tasks with a limit.
     has_warned_of_limit: bool,
     backlog: Backlog,
+    /// This is `None` until the queue has been listed.
+    hidden: Option<HiddenTasks>,
     graph: Graph,
     /// Whether the dispatcher has read a task with inputs. It then watches the whole queue, because
     /// the graph needs to know when tasks finish.
@@ -143,6 +146,7 @@ impl Dispatcher {
             has_listed: false,
             has_warned_of_limit: false,
             backlog: Backlog::new(MAX_IN_FLIGHT, CACHE_BYTES, 0),
+            hidden: None,
             graph: Graph::default(),
             follows_results: false,
             abilities: AbilitySets::new(),
@@ -219,6 +223,9 @@ impl Dispatcher {
             // functions that have been paused meanwhile.
             return Ok(());
         }
+        if self.backlog.fronts().next().is_some() {
+            self.layout.inherit_acl(&self.client).await?;
+        }
         self.policy.begin_pass(&self.backlog, Instant::now());
         self.exchange_registrations().await?;
         // Start no claim for a cancelled call, because its caller may already be in `settled`.
@@ -279,6 +286,7 @@ impl Dispatcher {
         let timers = timers.into_iter().chain([self.graph.next_timer()]);
         let timer = timers.flatten().min().filter(|_| has_demand);
         let needs_clock = self.backlog.needs_clock() && has_demand;
+        let hidden = self.hidden.as_mut().filter(|_| has_demand && is_alive).map(HiddenTasks::next);
         tokio::select! {
             request = self.inbox.recv() => match request {
                 Some(request) => self.requests.push(request),
@@ -287,6 +295,12 @@ impl Dispatcher {
             Some(ended) = self.attempts.next() => self.on_claim_outcome(ended),
             Some(event) = self.watches.next(), if is_alive => self.handle_event(event),
             _ = self.states.changed(), if is_alive => self.stale = true,
+            Some(finding) = OptionFuture::from(hidden) => {
+                self.handle_queued_events();
+                if let Some(hidden) = &mut self.hidden {
+                    hidden.apply(finding, &mut self.backlog);
+                }
+            }
             () = self.policy.claim_ended() => {}
             reading = self.clock.next(needs_clock) => self.backlog.follow_clock(&reading),
             Some(()) = async { sleep_until(timer?).map(Some).await } => {}
@@ -355,6 +369,11 @@ impl Dispatcher {
             }
             self.watches.extend(try_join_all(watches).await?);
         }
+        let hidden = HiddenTasks::start(client, layout).await?;
+        // The `cversion` includes these events already.
+        self.handle_queued_events();
+        self.hidden = Some(hidden);
+        let (client, layout) = (&self.client, &self.layout);
         let paused = client.exists(&layout.paused());
         let paused_workers = client.get_children(&layout.paused_workers());
         let parents = client.get_children(&layout.assign());
@@ -384,6 +403,9 @@ impl Dispatcher {
         let node = self.layout.parse_path(&event.path);
         if let Some(node) = node.as_ref().filter(|_| self.follows_results) {
             self.graph.on_event(node, event.kind, Instant::now());
+        }
+        if let (Some(QueueNode::Task(_)), Some(hidden)) = (&node, &mut self.hidden) {
+            hidden.on_event(event.kind);
         }
         match (node, event.kind) {
             // A watch has overflowed, so events are missing.

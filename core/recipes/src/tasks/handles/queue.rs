@@ -33,7 +33,7 @@ use crate::tasks::model::options::TaskOptions;
 use crate::tasks::model::options::submit_options::SubmitOptions;
 use crate::tasks::model::state::JobState;
 use crate::tasks::model::waiting::WaitReason;
-use crate::tasks::operations::clock::{ensure_server_time, now, refresh_server_time};
+use crate::tasks::operations::clock::{now, read_server_time, refresh_server_time};
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::identity::generate_id;
 use crate::tasks::operations::inputs::check_inputs;
@@ -103,7 +103,8 @@ impl TaskQueue {
     /// Creates a handle to the queue under `root`. The first submission or claim creates the root
     /// znode.
     pub fn new(client: Client, root: &str) -> TaskQueue {
-        let inner = Inner::new(client.living(), Layout::new(root), Arc::default());
+        let layout = Layout::new(root);
+        let inner = Inner::new(layout.attach(&client.living()), layout, Arc::default());
         TaskQueue { inner: Arc::new(Mutex::new(Arc::new(inner))) }
     }
 
@@ -196,8 +197,8 @@ impl TaskQueue {
         let keys = keys.filter(|_| !is_planted(client, Failpoint::UnorderedKeys));
         let place = sequencer.join(keys.collect(), &policies);
         // The servers' time is only needed to compute when a delay ends.
-        if batch.iter().any(|(_, options)| options.delay_ms > 0) {
-            ensure_server_time(client, layout).await;
+        if batch.iter().any(|(_, options)| options.delay_ms > 0) && client.server_ms().is_none() {
+            refresh_server_time(client, layout).await;
         }
         let limits = batch.iter().map(|(_, options)| options.max_waiting);
         let max_waiting = limits.filter(|limit| *limit > 0).min().unwrap_or(0);
@@ -409,7 +410,7 @@ impl TaskQueue {
     pub async fn report(&self) -> Result<QueueReport, Error> {
         let Inner { client, layout, .. } = &*self.inner();
         let counts = retry_on_disconnect(client, || self.counts()).await?;
-        refresh_server_time(client, layout).await;
+        read_server_time(client, layout).await;
         let is_paused = self.is_paused().await?;
         let StateCounts { states, due_since_ms, .. } =
             StateReader::new(client, layout).count_unfinished(REPORT_SAMPLE_BYTES).await?;

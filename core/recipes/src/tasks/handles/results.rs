@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 
 use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
-use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::retry::Backoff;
 use crate::base::session::{session_ended_error, wait_for_connection};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
@@ -153,7 +153,6 @@ impl Follower {
     async fn watch(&mut self) -> Result<(), Error> {
         let mut states = self.client.states();
         states.mark_unchanged();
-        retry_on_disconnect(&self.client, || self.layout.prepare(&self.client)).await?;
         let mode = AddWatchMode::PersistentRecursive;
         let mut done = self.client.add_watch(&self.layout.results(), mode).await?;
         let mut dead = self.client.add_watch(&self.layout.dead(), mode).await?;

@@ -44,7 +44,8 @@ pub struct Schedules {
 impl Schedules {
     /// Creates a handle to the schedules of the queue under `root`.
     pub fn new(client: Client, root: &str) -> Schedules {
-        Schedules { client, layout: Layout::new(root) }
+        let layout = Layout::new(root);
+        Schedules { client: layout.attach(&client), layout }
     }
 
     /// Adds a schedule, or replaces the schedule with the same name.
@@ -219,6 +220,7 @@ impl Schedules {
     }
 
     async fn create(&self, path: &str, data: Bytes) -> Result<(), Error> {
+        self.layout.inherit_acl(&self.client).await?;
         let created = self.client.multi(self.create_ops(path, data)).await;
         if created.as_ref().is_err_and(|error| error.is(NoNode)) {
             create_path(&self.client, &self.layout.schedules()).await?;

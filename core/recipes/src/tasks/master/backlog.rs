@@ -6,12 +6,13 @@
 //! its limit has room. Payloads are cached up to a size limit, and an evicted payload is fetched
 //! again when it is needed.
 //!
-//! Apart from the first listing, the backlog performs no I/O. Its owner reads the tasks and passes
+//! Apart from its listings, the backlog performs no I/O. Its owner reads the tasks and passes
 //! them in.
 
 mod blocked;
 mod cache;
 mod gate;
+pub(crate) mod hidden;
 mod lanes;
 mod marks;
 mod ready;

@@ -4,8 +4,8 @@
 //! scheduler's actions with many requests in flight.
 
 mod scan;
+mod unsent;
 
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,6 +19,7 @@ use pinfold_client::{AddWatchMode, Client, Error, EventKind, SessionState, Watch
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use self::unsent::Unsent;
 use crate::base::bulk::window;
 use crate::base::events::EventQueue;
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -28,6 +29,7 @@ use crate::lock::election::Leadership;
 use crate::tasks::layout::{Layout, QueueNode, RecordKind};
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::backlog::Ready;
+use crate::tasks::master::backlog::hidden::HiddenTasks;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::expiry::{Expiry, Policy};
 use crate::tasks::master::failed_tasks::FailedTasks;
@@ -156,10 +158,14 @@ impl LeaderLoop<'_> {
         // session last wrote.
         refresh_server_time(self.client, self.layout).await;
         scheduler.clear_backlog();
-        let scan = self.scan_queue(&mut active).await;
+        let scan = async {
+            let hidden = HiddenTasks::start(self.client, self.layout).await?;
+            Ok::<_, Error>((self.scan_queue(&mut active).await?, hidden))
+        };
+        let scan = scan.await;
         let mut out = Vec::new();
         let ended = match scan {
-            Ok(scan) => {
+            Ok((scan, hidden)) => {
                 *scheduler = Scheduler::from_scan(scan, scheduler, Instant::now(), &mut out);
                 // Retention relies on the watch, so it starts over after a disconnect too.
                 let sweep = self.sweep();
@@ -171,13 +177,15 @@ impl LeaderLoop<'_> {
                     failed: FailedTasks::new(scheduler.graph.pins().clone()),
                     receipts,
                 };
+                let following =
+                    self.follow(scheduler, (&mut active, &expiries, hidden), states, out);
                 // A busy `follow` uses up the task's cooperative budget, so it is polled last.
                 tokio::select! {
                     biased;
                     never = expiries.results.run(&sweep, &expiries.failed) => match never {},
                     never = expiries.dead.run(&sweep, &expiries.failed) => match never {},
                     never = expiries.receipts.run(&sweep) => match never {},
-                    ended = self.follow(scheduler, (&mut active, &expiries), states, out) => ended?,
+                    ended = following => ended?,
                 }
             }
             Err(error) if classify(&error) == ErrorClass::Connection => false,
@@ -196,7 +204,7 @@ impl LeaderLoop<'_> {
     async fn follow(
         &self,
         scheduler: &mut Scheduler,
-        (watch, expiries): (&mut Watch, &Expiries),
+        (watch, expiries, mut hidden): (&mut Watch, &Expiries, HiddenTasks),
         states: &mut watch::Receiver<SessionState>,
         mut out: Vec<Action>,
     ) -> Result<bool, TermEnd> {
@@ -204,15 +212,13 @@ impl LeaderLoop<'_> {
             Requests::new(self.client, self.layout, self.leadership.check(), self.max_attempts);
         // Requests beyond this window are queued, because `IN_FLIGHT_FULL` would force a new scan.
         let max_in_flight = window(self.client, usize::MAX);
-        let (mut unsent, mut in_flight) = (VecDeque::new(), InFlight::default());
-        // The session paces these reads itself, and the next scan makes them obsolete.
-        let mut fetches = FuturesUnordered::new();
+        let mut unsent = Unsent::new(self.client, self.layout);
+        // The session paces the fetches itself, and the next scan makes them obsolete.
+        let (mut in_flight, mut fetches) = (InFlight::default(), FuturesUnordered::new());
         let mut clock = self.clock.subscribe();
         let (mut disconnected, mut ended, mut work) = (false, false, 0);
         // Tasks that were submitted during the scan must be ranked together with the listed ones.
-        while let Some(event) = watch.try_next() {
-            self.handle_event(scheduler, expiries, &event, &mut out);
-        }
+        self.handle_events(scheduler, (watch, expiries, &mut hidden), None, &mut out);
         loop {
             if !disconnected {
                 scheduler.plan(self.strategy, &mut out);
@@ -224,12 +230,11 @@ impl LeaderLoop<'_> {
                     Action::Fetch(all) => {
                         fetches.extend(all.into_iter().map(|it| requests.fetch(it)))
                     }
-                    action => unsent.push_back(action),
+                    action => unsent.push(action),
                 }
             }
             let room = if disconnected { 0 } else { max_in_flight - in_flight.len() };
-            let sendable = unsent.drain(..room.min(unsent.len()));
-            sendable.for_each(|action| requests.send(action, &mut in_flight));
+            unsent.take(room).for_each(|action| requests.send(action, &mut in_flight));
             if disconnected {
                 scheduler.on_disconnected(self.blind_since());
                 fetches.clear();
@@ -241,11 +246,12 @@ impl LeaderLoop<'_> {
                 work = 0;
                 tokio::task::yield_now().await;
             }
-            let (mut first, mut replies) = (None, Vec::new());
+            let (mut first, mut finding, mut replies) = (None, None, Vec::new());
             let timer_expired = OptionFuture::from(scheduler.next_timer().map(sleep_until));
             tokio::select! {
                 biased;
                 _ = states.changed(), if !disconnected => disconnected = true,
+                Some(read) = unsent.read_acl(), if !disconnected => disconnected = read.is_err(),
                 event = watch.next(), if !disconnected => match event {
                     Some(event) => first = Some(event),
                     None => (disconnected, ended) = (true, true),
@@ -257,6 +263,7 @@ impl LeaderLoop<'_> {
                 }
                 reading = clock.next(scheduler.needs_clock()) => scheduler.follow_clock(&reading),
                 Some(()) = timer_expired, if !disconnected => {}
+                next = hidden.next(), if !disconnected => finding = Some(next),
             }
             // Take the other replies that have arrived, so that one plan serves them all.
             replies.extend(arrived(&mut in_flight).chain(arrived(&mut fetches)));
@@ -266,9 +273,8 @@ impl LeaderLoop<'_> {
             // The server may have sent watch events before the replies, and they are all queued by
             // now. Apply them before checking the timers. One of them could be a progress report
             // that extends a deadline.
-            while let Some(event) = first.take().or_else(|| watch.try_next()) {
-                self.handle_event(scheduler, expiries, &event, &mut out);
-            }
+            self.handle_events(scheduler, (watch, expiries, &mut hidden), first, &mut out);
+            finding.into_iter().for_each(|it| hidden.apply(it, &mut scheduler.backlog));
             scheduler.tick(&mut out);
             for reply in replies {
                 disconnected |= self.handle_reply(scheduler, reply, &mut out)?;
@@ -284,10 +290,23 @@ impl LeaderLoop<'_> {
         if was_silent { last_contact } else { Instant::now() }
     }
 
+    /// Handles `first`, and then the events that are queued.
+    fn handle_events(
+        &self,
+        scheduler: &mut Scheduler,
+        (watch, expiries, hidden): (&mut Watch, &Expiries, &mut HiddenTasks),
+        mut first: Option<WatchEvent>,
+        out: &mut Vec<Action>,
+    ) {
+        while let Some(event) = first.take().or_else(|| watch.try_next()) {
+            self.handle_event(scheduler, (expiries, hidden), &event, out);
+        }
+    }
+
     fn handle_event(
         &self,
         scheduler: &mut Scheduler,
-        expiries: &Expiries,
+        (expiries, hidden): (&Expiries, &mut HiddenTasks),
         event: &WatchEvent,
         out: &mut Vec<Action>,
     ) {
@@ -299,6 +318,7 @@ impl LeaderLoop<'_> {
         let Some(node) = self.layout.parse_path(&event.path) else { return };
         expiries.receipts.on_event(&node, event.kind);
         match &node {
+            QueueNode::Task(_) => hidden.on_event(event.kind),
             QueueNode::Result(task) => expiries.results.on_event(task, event.kind),
             QueueNode::Dead(task) => {
                 expiries.dead.on_event(task, event.kind);

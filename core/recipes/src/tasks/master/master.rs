@@ -151,7 +151,8 @@ impl Master {
     async fn spawn(client: &Client, root: &str, builder: MasterBuilder) -> Result<Master, Error> {
         let MasterBuilder { options, max_results } = builder;
         let options = MasterOptions { id: resolve_id(client, &options.id)?, ..options };
-        let (layout, client) = (Layout::new(root), &client.living());
+        let layout = Layout::new(root);
+        let client = &layout.attach(&client.living());
         prepare(client, &layout).await?;
         let events =
             Arc::new(EventQueue::with_pinned(|event| matches!(event, MasterEvent::Asked(_))));

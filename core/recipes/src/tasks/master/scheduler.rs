@@ -52,7 +52,7 @@ const REJECTION_DELAY: Duration = Duration::from_secs(5);
 pub(crate) struct Scheduler {
     /// The current time, as last set by the leader loop.
     now: Instant,
-    backlog: Backlog,
+    pub(crate) backlog: Backlog,
     pub(crate) graph: Graph,
     workers: Workers,
     functions: Functions,

@@ -246,6 +246,7 @@ impl<'a> Submitter<'a> {
         task.options.exclusive |= record.overlap() == Overlap::Skip;
         let task = [(task, payload.clone())];
         self.admission.lock().await.admit_to_quota((self.client, self.layout), task.iter()).await?;
+        self.layout.inherit_acl(self.client).await?;
         let path = new_task_path(self.client, self.layout).await?;
         let mut ops = self.update_ops(name, record, version);
         ops.push(new_task_op(path, &task[0].0, payload));

@@ -20,19 +20,34 @@ pub(crate) fn now(client: &Client) -> i64 {
     client.server_ms().unwrap_or_else(|| client.wall_ms())
 }
 
-/// Fetches the servers' time if the client has not learned it yet.
+/// Calls [`read_server_time`] if the client has not learned the servers' time yet.
 pub(crate) async fn ensure_server_time(client: &Client, layout: &Layout) {
     if client.server_ms().is_none() {
-        refresh_server_time(client, layout).await;
+        read_server_time(client, layout).await;
     }
 }
 
-/// Fetches the servers' time, and retries after a disconnect.
+/// Fetches the servers' time like [`refresh_server_time`], but does not create the queue.
+pub(crate) async fn read_server_time(client: &Client, layout: &Layout) {
+    is_fetched(retry_on_disconnect(client, || fetch_server_time(client, layout)).await);
+}
+
+/// Fetches the servers' time, and retries after a disconnect. Creates the queue if it is missing.
 ///
 /// Returns `false` if the server rejects the request or the session has ended. The client then
 /// keeps its previous estimate or uses the local clock.
 pub(crate) async fn refresh_server_time(client: &Client, layout: &Layout) -> bool {
-    let fetched = retry_on_disconnect(client, || fetch_server_time(client, layout)).await;
+    let fetch = || async {
+        match fetch_server_time(client, layout).await {
+            // Creating the queue's znodes also reveals the servers' time.
+            Err(error) if error.is(NoNode) => layout.prepare(client).await,
+            outcome => outcome,
+        }
+    };
+    is_fetched(retry_on_disconnect(client, fetch).await)
+}
+
+fn is_fetched(fetched: Result<(), Error>) -> bool {
     fetched.inspect_err(|error| tracing::debug!(%error, "cannot fetch the servers' time")).is_ok()
 }
 
@@ -41,6 +56,7 @@ pub(crate) async fn refresh_server_time(client: &Client, layout: &Layout) -> boo
 /// The reply to the set includes the time in every ZooKeeper release. Because the multi is atomic,
 /// dropping this future leaves no znode behind.
 async fn fetch_server_time(client: &Client, layout: &Layout) -> Result<(), Error> {
+    layout.refresh_acl(client).await?;
     let path = format!("{}/clock-{}", layout.progress(), unique_id(client));
     let create = MultiOp::Create {
         path: path.clone(),
@@ -51,9 +67,5 @@ async fn fetch_server_time(client: &Client, layout: &Layout) -> Result<(), Error
     };
     let set = MultiOp::SetData { path: path.clone(), data: Some(Bytes::new()), version: -1 };
     let ops = vec![create, set, MultiOp::Delete { path, version: -1 }];
-    match client.multi(ops).await {
-        // The queue's znodes do not exist yet. Creating them also reveals the servers' time.
-        Err(error) if error.is(NoNode) => layout.prepare(client).await,
-        outcome => outcome.map(drop),
-    }
+    client.multi(ops).await.map(drop)
 }

@@ -1,13 +1,11 @@
-//! Reads the pauses and limits of a queue's functions, and chooses the ACL of an operator's znodes.
+//! Reads the pauses and limits of a queue's functions.
 
 use std::collections::BTreeMap;
 
-use pinfold_client::ErrorCode::{NoAuth, NoNode};
-use pinfold_client::{Acl, Client, Error};
+use pinfold_client::{Client, Error};
 
 use crate::base::bulk::read_all;
-use crate::base::retry::retry_on_disconnect;
-use crate::base::znode::{copyable_acl, none_if_unreadable};
+use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::{Layout, parse_setting_name};
 use crate::tasks::record::function_control::{FunctionControl, Setting};
 
@@ -49,16 +47,4 @@ pub(crate) async fn read_control(
         }
     }
     Ok(control)
-}
-
-/// Returns the ACL of the znode `model`, for use in a pause or a limit. If that ACL cannot be
-/// copied, returns the client's default.
-///
-/// An operator's default ACL can differ from the queue's. It could hide the new znode from the
-/// masters and workers, or leave it open to everyone.
-pub(crate) async fn acl_like(client: &Client, model: &str) -> Result<Vec<Acl>, Error> {
-    match retry_on_disconnect(client, || copyable_acl(client, model)).await {
-        Err(error) if error.is(NoAuth) || error.is(NoNode) => Ok(Acl::client_default()),
-        acl => Ok(acl?.unwrap_or_else(Acl::client_default)),
-    }
 }

@@ -54,7 +54,10 @@ pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Err
     let create = || async {
         match is_skipped || client.exists(&path).await?.is_some() {
             true => Ok(()),
-            false => create_path(client, &path).await,
+            false => {
+                layout.inherit_acl(client).await?;
+                create_path(client, &path).await
+            }
         }
     };
     match retry_on_disconnect(client, create).await {

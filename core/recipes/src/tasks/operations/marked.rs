@@ -194,6 +194,9 @@ impl MarkedTask {
                 ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
             }
         }
+        if mark.then != Sequel::Purge {
+            layout.inherit_acl(client).await?;
+        }
         let commit = |ops| bulk::multi(client, ops);
         let committed = match mark.then {
             Sequel::Purge => commit(ops).await,

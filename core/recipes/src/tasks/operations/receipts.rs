@@ -113,6 +113,7 @@ impl ReceiptStore<'_> {
         };
         // Receipts know their parent and their tasks by ID, so a replay must not change one.
         keep_ids(client, layout).await?;
+        layout.inherit_acl(client).await?;
         ensure_znodes(client, &[layout.receipts()]).await?;
         let ops = vec![
             MultiOp::Check { path: layout.assignment(&worker, parent), version: -1 },

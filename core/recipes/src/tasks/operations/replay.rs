@@ -122,6 +122,7 @@ impl Replay<'_> {
         if dead.cancelled_run().is_some() {
             ensure_server_time(client, layout).await;
         }
+        retry_on_disconnect(client, || layout.inherit_acl(client)).await?;
         let head = dead.replay_head(now(client));
         let has_key = !head.options.key.is_empty();
         let guard = || Key::guard_own((client, layout), &head.options.key, task, &dead.head.id);

@@ -241,8 +241,11 @@ impl<'a> Retry<'a> {
     }
 
     async fn revive(&mut self, mut todo: VecDeque<Candidate>) -> Result<(), Error> {
-        let mut backoff = Backoff::new();
+        let (client, layout, mut backoff) = (self.client, self.layout, Backoff::new());
         loop {
+            if !todo.is_empty() {
+                retry_on_disconnect(client, || layout.inherit_acl(client)).await?;
+            }
             let mut batch = match self.plan(todo.clone()).await {
                 Ok(batch) if batch.members.is_empty() => return Ok(()),
                 Ok(batch) => batch,

@@ -446,6 +446,9 @@ impl HeldTask {
         if matches!(settlement, Settlement::Forwarded(_)) {
             Box::pin(keep_ids(client, &self.layout)).await?;
         }
+        if self.layout.is_acl_stale(client) {
+            Box::pin(retry_on_disconnect(client, || self.layout.inherit_acl(client))).await?;
+        }
         let mut state = self.shared.state.lock().await;
         let (ops, letter) = self.plan(client, settlement, &state);
         let outcome = match &self.batcher {
@@ -467,6 +470,7 @@ impl HeldTask {
         settlement: &Settlement,
     ) -> Option<Vec<MultiOp>> {
         if !matches!(settlement, Settlement::Done(_) | Settlement::Returned | Settlement::Declined)
+            || self.layout.is_acl_stale(client)
         {
             return None;
         }

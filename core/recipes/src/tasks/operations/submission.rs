@@ -27,7 +27,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join;
+use futures::future::join3;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::ConnectionLoss;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome};
@@ -261,10 +261,13 @@ impl<'a> Submission<'a> {
     /// Sends the pending tasks that are admitted until a request fails, and waits for all replies.
     async fn create_tasks(&mut self) -> Result<(), Error> {
         let (client, layout, sequencer) = (&self.client.clone(), self.layout, self.sequencer);
-        // The keys are read while the submission waits for its turn.
-        let (used_keys, turn) =
-            join(self.find_used_keys(), sequencer.take_turn(client, layout, self.refuted)).await;
+        // The keys and the ACL are read while the submission waits for its turn.
+        let turn = sequencer.take_turn(client, layout, self.refuted);
+        let (used_keys, turn, acl) =
+            join3(self.find_used_keys(), turn, layout.refresh_acl(client)).await;
         let (mut turn, checkpoint) = turn?;
+        acl?;
+        layout.inherit_acl(client).await?;
         let used_keys = used_keys?;
         self.unread_keys.clear();
         if !used_keys.is_empty() {

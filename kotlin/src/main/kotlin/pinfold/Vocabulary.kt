@@ -586,7 +586,8 @@ public class ClientOptions internal constructor() {
 
     /**
      * The ACL of every znode that a recipe creates, and of every create that passes no ACL. If
-     * unset, these znodes grant all permissions to everyone.
+     * unset, the znodes of a task queue get the queue's ACL, and other znodes grant all permissions
+     * to everyone.
      */
     public var defaultAcl: List<Acl>? = null
 

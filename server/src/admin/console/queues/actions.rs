@@ -144,7 +144,7 @@ impl ActionRun<'_> {
             }
             CancelWorkflow { job } => return self.cancel_workflow(&parse_task_id(job)?).await,
             RunSchedule { name } => self.acl_for(|queue| Ok(queue.schedule_path(name))),
-            _ => self.acl_for(|_| Ok(self.request.path.clone())),
+            _ => self.acl_for(|queue| Ok(queue.parent_path(TaskState::Waiting))),
         };
         let client = self.open_session(source?).await?;
         let outcome = self.change_queue(&client).await;
@@ -189,8 +189,8 @@ impl ActionRun<'_> {
 
     /// Returns the ACL for the znodes that an action creates from the znode that `source` selects.
     ///
-    /// This is the ACL of that znode, unless it grants everyone a permission that the queue's
-    /// `tasks` znode does not. In that case, it is the ACL of `tasks`.
+    /// This is the queue's ACL, unless that znode has a stricter one. The session gets it as its
+    /// default ACL, because a team without the permission `a` could not copy it.
     fn acl_for(
         &self,
         source: impl FnOnce(&Inspector<'_>) -> Result<String, Error>,
@@ -201,8 +201,8 @@ impl ActionRun<'_> {
             let queue = Inspector::open(&tree, &self.request.path)?;
             let own = acl_of(shared, &source(&queue)?)?;
             let queue_wide = acl_of(shared, &queue.parent_path(TaskState::Waiting))?;
-            let is_more_open = world_perms(&own) & !world_perms(&queue_wide) != 0;
-            Ok(if is_more_open { queue_wide } else { own })
+            let is_granted = |entry: &Acl| entry.perms & !perms_of(&entry.id, &queue_wide) == 0;
+            Ok(if own.iter().all(is_granted) { own } else { queue_wide })
         };
         choose().map_err(|error| http_error(&error))
     }
@@ -213,8 +213,8 @@ fn acl_of(shared: &Shared, path: &str) -> Result<Vec<Acl>, Error> {
     acl.ok_or_else(|| Error::new(ErrorCode::NoNode, format!("{path} does not exist; try again")))
 }
 
-/// Returns the permissions that `acl` grants to everyone.
-fn world_perms(acl: &[Acl]) -> i32 {
-    let open = acl.iter().filter(|entry| entry.id.scheme == "world");
-    open.fold(0, |perms, entry| perms | entry.perms)
+/// Returns the permissions that `acl` grants to `id`, by name or because everyone has them.
+fn perms_of(id: &Id, acl: &[Acl]) -> i32 {
+    let entries = acl.iter().filter(|entry| entry.id == *id || entry.id.scheme == "world");
+    entries.fold(0, |perms, entry| perms | entry.perms)
 }

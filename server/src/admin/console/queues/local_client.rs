@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use pinfold_client::simulation::{self, Connecting, World};
-use pinfold_client::{Client, Error, Options};
+use pinfold_client::{Client, ClientBuilder, Error, Options};
 use pinfold_proto::{Acl, Id};
 use tokio::io::Interest;
 use tokio::net::UnixStream;
@@ -35,10 +35,9 @@ impl LocalConnector {
     /// Opens a session whose recipes create their znodes with `acl`.
     pub(super) async fn open_session(&self, acl: Vec<Acl>) -> Result<Client, Error> {
         let mut options = Options::new("localhost");
-        options.default_acl = acl;
         options.max_request = self.shared.config.limits.frame_bytes;
         options.world = Some(Arc::new(self.clone()));
-        Client::connect(options).await
+        ClientBuilder::from(options).with_default_acl(acl).connect().await
     }
 
     fn open_socket(&self) -> io::Result<LocalSocket> {

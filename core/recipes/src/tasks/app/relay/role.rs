@@ -56,10 +56,14 @@ pub(super) async fn campaign(
     is_leader: watch::Sender<bool>,
 ) -> Infallible {
     let (client, layout) = queue.session();
-    let election = LeaderElection::new(client, &layout.relays(table));
+    let election = LeaderElection::new(client.clone(), &layout.relays(table));
     let mut terms = terms(&election, "".into(), OnExpiredClient::Lead);
     loop {
-        match terms.next().await {
+        let elected = async {
+            layout.inherit_acl(&client.living()).await?;
+            terms.next().await
+        };
+        match elected.await {
             Ok(leadership) => {
                 is_leader.send_replace(true);
                 drop(leadership.lost().await);

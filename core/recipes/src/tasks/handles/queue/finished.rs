@@ -13,7 +13,7 @@ use crate::tasks::handles::queue::{Inner, TaskQueue};
 use crate::tasks::layout::RecordKind;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::model::task::TaskState;
-use crate::tasks::operations::clock::refresh_server_time;
+use crate::tasks::operations::clock::read_server_time;
 use crate::tasks::operations::dead_letter::{DeadLetter, dead_letter, list_dead, read_letters};
 use crate::tasks::operations::replay::replay_many;
 use crate::tasks::operations::retention::RetentionSweep;
@@ -218,7 +218,7 @@ impl TaskQueue {
     /// results are still tried, and the first rejection is returned.
     pub async fn forget_results(&self, age: Duration) -> Result<u64, Error> {
         let sweep = self.sweep();
-        refresh_server_time(&sweep.client, &sweep.layout).await;
+        read_server_time(&sweep.client, &sweep.layout).await;
         sweep.sweep(RecordKind::Done, age).await
     }
 
@@ -228,7 +228,7 @@ impl TaskQueue {
     /// Returns the same errors as [`TaskQueue::forget_results`].
     pub async fn forget_dead(&self, age: Duration) -> Result<u64, Error> {
         let sweep = self.sweep();
-        refresh_server_time(&sweep.client, &sweep.layout).await;
+        read_server_time(&sweep.client, &sweep.layout).await;
         sweep.sweep(RecordKind::Dead, age).await
     }
 

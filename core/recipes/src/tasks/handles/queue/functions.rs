@@ -9,7 +9,7 @@ use crate::base::payload::encode;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::none_if_missing;
 use crate::tasks::model::options::check_name;
-use crate::tasks::operations::controls::{acl_like, read_control, read_controls};
+use crate::tasks::operations::controls::{read_control, read_controls};
 use crate::tasks::record::function_control::{
     FunctionControl, FunctionLimit, LimitRecord, Setting,
 };
@@ -102,8 +102,7 @@ impl TaskQueue {
         check_name(name)?;
         let path = layout.function(name, setting);
         retry_on_disconnect(client, || layout.prepare(client)).await?;
-        // Every candidate for master must be able to read a setting, and could ignore it anyway.
-        let acl = acl_like(client, &layout.master()).await?;
+        let acl = retry_on_disconnect(client, || layout.control_acl(client)).await?;
         let create = |path: &str, data| client.create(path, data, CreateMode::Persistent, &acl);
         retry_on_disconnect(client, || async {
             while none_if_missing(client.set(&path, data.clone(), -1).await)?.is_none() {

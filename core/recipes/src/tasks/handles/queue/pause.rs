@@ -13,7 +13,6 @@ use crate::base::session::wait_for_connection;
 use crate::base::znode::{create_path, none_if_missing};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
-use crate::tasks::operations::controls::acl_like;
 use crate::tasks::operations::metrics::QueueCounts;
 use crate::tasks::record::{TaskId, WorkerHead};
 
@@ -29,7 +28,8 @@ impl TaskQueue {
     pub async fn pause(&self) -> Result<(), Error> {
         let Inner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || layout.prepare(client)).await?;
-        let (path, acl) = (layout.paused(), acl_like(client, &layout.tasks()).await?);
+        let path = layout.paused();
+        let acl = retry_on_disconnect(client, || layout.control_acl(client)).await?;
         let create = || client.create(&path, Bytes::new(), CreateMode::Persistent, &acl);
         match retry_on_disconnect(client, create).await {
             Err(error) if !error.is(NodeExists) => Err(error),
@@ -69,8 +69,8 @@ impl TaskQueue {
     pub async fn pause_worker(&self, worker: &str) -> Result<(), Error> {
         let Inner { client, layout, .. } = &*self.inner();
         validate_id(worker)?;
-        let (path, acl) =
-            (layout.paused_worker(worker), acl_like(client, &layout.workers()).await?);
+        let path = layout.paused_worker(worker);
+        let acl = retry_on_disconnect(client, || layout.control_acl(client)).await?;
         let create = |path: &str| MultiOp::create(path, Bytes::new(), CreateMode::Persistent, &acl);
         // One multi creates the parent and the marker, so an ACL that denies the marker to this
         // client leaves no parent behind.
@@ -81,6 +81,7 @@ impl TaskQueue {
             }
         }
         // The marker exists, the queue does not, or only the default ACL admits this client.
+        retry_on_disconnect(client, || layout.inherit_acl(client)).await?;
         retry_on_disconnect(client, || create_path(client, &path)).await
     }
 

@@ -13,7 +13,7 @@ use pinfold_client::{Client, Error, ErrorKind};
 use super::{Inner, TaskQueue};
 use crate::base::payload::max_payload;
 use crate::tasks::model::outbox::row::{Row, RowJob};
-use crate::tasks::operations::clock::{ensure_server_time, now};
+use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::inputs::check_inputs;
 use crate::tasks::operations::receipts::is_receipt_conflict;
 use crate::tasks::operations::row_receipts::{RowReceipts, expire};
@@ -92,7 +92,9 @@ impl TaskQueue {
 impl RowBatch<'_> {
     async fn run(&mut self, rows: &[Row]) -> Result<(), Error> {
         let Inner { client, layout, .. } = self.queue;
-        ensure_server_time(client, layout).await;
+        if client.server_ms().is_none() {
+            refresh_server_time(client, layout).await;
+        }
         self.decode(client, rows);
         let mut receipts = self.drop_stored().await?;
         self.drop_without_inputs().await?;

@@ -117,7 +117,7 @@ impl<'a> Exclusion<'a> {
                     return Ok(Err(marked.task));
                 }
             }
-            if let Some(key) = key.guard(client).await? {
+            if let Some(key) = key.guard(client, layout).await? {
                 return Ok(Ok(Claim { ops: key.transfer_ops(id, &letter.task), key: Some(key) }));
             }
         }

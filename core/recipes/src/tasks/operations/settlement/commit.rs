@@ -22,6 +22,7 @@ pub(crate) async fn commit_settlement(
     task: &TaskId,
     ops: Vec<MultiOp>,
 ) -> Result<Vec<MultiResult>, Error> {
+    layout.inherit_acl(client).await?;
     let commit = |ops| commit_despite_progress(client, layout.progress_of(task), ops);
     let Some(letter) = find_dead_letter(layout, task, &ops) else { return commit(ops).await };
     let results =

@@ -144,6 +144,9 @@ impl HeldTask {
         data: &[u8],
     ) -> Result<(), Error> {
         let mut progress_exists = state.progress;
+        if !progress_exists {
+            retry_on_disconnect(client, || self.layout.inherit_acl(client)).await?;
+        }
         let (mut backoff, mut form) = (Backoff::new(), Form::Whole);
         loop {
             let ops = self.progress_ops(state, progress_exists, client, (data, form));

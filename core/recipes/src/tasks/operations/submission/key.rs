@@ -110,7 +110,7 @@ impl Key {
             task = find(client, layout, &self.head.id, self.stat.czxid).await?;
         }
         if let Some(task) = &task
-            && let Some(key) = self.guard(client).await?
+            && let Some(key) = self.guard(client, layout).await?
         {
             complete_keys(client, vec![(key, self.head.id.clone(), task.clone())]);
         }
@@ -138,7 +138,7 @@ impl Key {
             && let Some(found) = Key::read(client, layout, key).await?
             && (found.head.task == task.as_str() || (found.head.id == id && !id.is_empty()))
         {
-            if let Some(guarded) = found.guard(client).await? {
+            if let Some(guarded) = found.guard(client, layout).await? {
                 return Ok(Some(guarded));
             }
         }
@@ -149,7 +149,12 @@ impl Key {
     ///
     /// If a quota or an ACL denies the guard, only the version is checked. A full queue must still
     /// be able to delete its keys.
-    pub(crate) async fn guard(&self, client: &Client) -> Result<Option<GuardedKey>, Error> {
+    pub(crate) async fn guard(
+        &self,
+        client: &Client,
+        layout: &Layout,
+    ) -> Result<Option<GuardedKey>, Error> {
+        layout.inherit_acl(client).await?;
         let mut key = GuardedKey::new(self.path.clone(), self.stat.version);
         let create = |path| client.create(path, "", CreateMode::Ephemeral, &Acl::client_default());
         let created = key.add_guard(client).map(create);

@@ -83,16 +83,17 @@ impl Duplicate<'_> {
                 }
             }
             let resolution = match task {
-                None => key.guard(client).await?.map(|key| Resolution::Expired(key, None)),
+                None => key.guard(client, layout).await?.map(|key| Resolution::Expired(key, None)),
                 Some(task) => match self.decide(&task).await? {
                     Plan::Keep => Some(Resolution::Existing(task)),
-                    Plan::Replace(mut ops) => key.guard(client).await?.map(|key| {
+                    Plan::Replace(mut ops) => key.guard(client, layout).await?.map(|key| {
                         ops.extend(key.transfer_ops(&head.id, &task));
                         Resolution::Replace(Replacement { task, key, ops })
                     }),
-                    Plan::TakeOver { follows } => {
-                        key.guard(client).await?.map(|key| Resolution::Expired(key, follows))
-                    }
+                    Plan::TakeOver { follows } => key
+                        .guard(client, layout)
+                        .await?
+                        .map(|key| Resolution::Expired(key, follows)),
                 },
             };
             if let Some(resolution) = resolution {

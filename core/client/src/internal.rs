@@ -1,0 +1,3 @@
+//! The exports that only Pinfold's own crates use. They can change with any release.
+
+pub use crate::client::inherited_acl::{InheritedAcl, has_default_acl};

@@ -1,0 +1,263 @@
+//! Gives the znodes of a queue the queue's ACL, unless the client has a default ACL.
+//!
+//! The queue's ACL is that of `<root>/tasks`, or that of the root until `tasks` exists. A server
+//! sends no event when an ACL changes, so a client that creates znodes reads the ACL again once its
+//! copy is older than [`QUEUE_ACL_LIFETIME`]. An idle client reads nothing.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared, WeakShared};
+use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth};
+use pinfold_client::internal::{InheritedAcl, has_default_acl};
+use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome, Perms};
+use tokio::time::Instant;
+
+use super::Layout;
+use crate::base::session::{ErrorClass, classify};
+use crate::base::znode::{copyable_acl, parent};
+
+/// How long a client creates znodes with its copy of a queue's ACL before it reads the ACL again.
+pub const QUEUE_ACL_LIFETIME: Duration = Duration::from_secs(3);
+
+/// The copy of a queue's ACL that the clones of one [`Layout`] share.
+#[derive(Debug, Default)]
+pub(super) struct QueueAcl {
+    inherited: Arc<InheritedAcl>,
+    state: Mutex<State>,
+}
+
+/// A read of the ACL. Its error comes with the session in which it occurred.
+type Read = BoxFuture<'static, Result<(), (Client, Error)>>;
+
+#[derive(Debug, Default)]
+struct State {
+    /// The time until which the ACL is not read again.
+    fresh_until: Option<Instant>,
+    /// The read that concurrent callers share.
+    read: Option<WeakShared<Read>>,
+    /// The last ACL that has been checked with the server, and the verdict.
+    checked: Option<(Found, Verdict)>,
+    /// The reason for a warning that has not been logged yet.
+    exposure: Option<&'static str>,
+}
+
+/// The result of reading an ACL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Found {
+    Acl(Vec<Acl>),
+    /// The client may not read the ACL, or may not see its password hashes.
+    Hidden,
+    Missing,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Inherit,
+    /// The client's default is no more open than the queue, or the client cannot create znodes.
+    Default,
+    /// The client's default exposes its znodes, for the given reason.
+    Exposed(&'static str),
+}
+
+/// The roots for which a session has warned that its znodes are open.
+#[derive(Default)]
+struct Warned(Mutex<BTreeSet<String>>);
+
+impl Layout {
+    /// Returns the handle of `client` with which to create the queue's znodes.
+    pub(crate) fn attach(&self, client: &Client) -> Client {
+        self.acl.inherited.attach(client)
+    }
+
+    /// Returns `true` if [`Layout::inherit_acl`] would send a request.
+    pub(crate) fn is_acl_stale(&self, client: &Client) -> bool {
+        !has_default_acl(client) && self.state().fresh_until.is_none_or(|at| at <= Instant::now())
+    }
+
+    /// Brings the ACL of the [attached](Layout::attach) handles up to date, and warns once if it is
+    /// more open than the queue. Call this method before you create znodes.
+    ///
+    /// # Errors
+    /// Returns an error if the connection is lost or the session ends.
+    pub(crate) async fn inherit_acl(&self, client: &Client) -> Result<(), Error> {
+        self.refresh_acl(client).await?;
+        let Some(reason) = self.state().exposure.take() else { return Ok(()) };
+        let (warned, root) = (client.session_local::<Warned>(), self.root());
+        if warned.0.lock().unwrap_or_else(PoisonError::into_inner).insert(root.to_owned()) {
+            tracing::warn!(
+                root,
+                "the znodes that this client creates in the queue are open to everyone, because \
+                 {reason}, or set default_acl (PINFOLD_DEFAULT_ACL); `pinfold acl -R` closes the \
+                 existing znodes"
+            );
+        }
+        Ok(())
+    }
+
+    /// Updates the ACL like [`Layout::inherit_acl`], but logs no warning.
+    pub(crate) async fn refresh_acl(&self, client: &Client) -> Result<(), Error> {
+        while self.is_acl_stale(client) {
+            match self.join_read(client).await {
+                Err((reader, _)) if reader != *client => {}
+                outcome => return outcome.map_err(|(_, error)| error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the ACL for a pause or a limit, which is the queue's even if the client has a
+    /// default ACL. A pause that the masters and workers cannot read would have no effect.
+    pub(crate) async fn control_acl(&self, client: &Client) -> Result<Vec<Acl>, Error> {
+        match self.find_acl(client).await? {
+            (_, Found::Acl(acl)) => Ok(acl),
+            _ => self.inherit_acl(client).await.map(|()| Acl::client_default()),
+        }
+    }
+
+    /// Makes the next update read the ACL.
+    pub(super) fn expire_acl(&self) {
+        self.state().fresh_until = None;
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.acl.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the read that is in progress, or starts one.
+    fn join_read(&self, client: &Client) -> Shared<Read> {
+        let mut state = self.state();
+        state.read.as_ref().and_then(WeakShared::upgrade).unwrap_or_else(|| {
+            let (layout, client) = (self.clone(), client.clone());
+            let read = async move {
+                let outcome = layout.read_acl(&client).await;
+                layout.state().read = None;
+                outcome.map_err(|error| (client, error))
+            };
+            let read = read.boxed().shared();
+            state.read = read.downgrade();
+            read
+        })
+    }
+
+    async fn read_acl(&self, client: &Client) -> Result<(), Error> {
+        let (model, found) = self.find_acl(client).await?;
+        let known = self.state().checked.clone().filter(|(checked, _)| *checked == found);
+        let verdict = match &known {
+            Some((_, verdict)) => Some(*verdict),
+            None => self.check(client, &model, &found).await?,
+        };
+        self.acl.inherited.set(match (&found, verdict) {
+            (Found::Acl(acl), Some(Verdict::Inherit) | None) => Some(acl),
+            _ => None,
+        });
+        let mut state = self.state();
+        if known.is_none() {
+            state.exposure = match verdict {
+                Some(Verdict::Exposed(reason)) => Some(reason),
+                _ => None,
+            };
+        }
+        // Another client can create the queue at any moment.
+        state.fresh_until = (found != Found::Missing).then(|| Instant::now() + QUEUE_ACL_LIFETIME);
+        state.checked = verdict.map(|verdict| (found, verdict));
+        Ok(())
+    }
+
+    /// Returns the znode that has the queue's ACL, and that ACL.
+    async fn find_acl(&self, client: &Client) -> Result<(String, Found), Error> {
+        Ok(match read(client, &self.tasks()).await? {
+            Found::Missing => (self.root().to_owned(), read(client, self.root()).await?),
+            found => (self.tasks(), found),
+        })
+    }
+
+    /// Decides whether the client can inherit the ACL of the znode `model`. Returns `None` if the
+    /// server cannot tell now, for example because a quota is full.
+    async fn check(
+        &self,
+        client: &Client,
+        model: &str,
+        found: &Found,
+    ) -> Result<Option<Verdict>, Error> {
+        let default = &client.options().default_acl;
+        let reason = match found {
+            Found::Missing => return check_ancestors(client, self.root()).await.map(Some),
+            Found::Acl(acl) if acl == default || acl.is_empty() => {
+                return Ok(Some(Verdict::Default));
+            }
+            Found::Acl(acl) => match try_acl(client, model, acl).await? {
+                Some(error) if error.is(BadVersion) => return Ok(Some(Verdict::Inherit)),
+                Some(error) if error.is(NoAuth) => {
+                    "the queue's ACL would not let the client use them; grant it cdrwa there"
+                }
+                Some(error) if error.is(InvalidAcl) => {
+                    "the server rejects a copy of the queue's ACL; correct that ACL"
+                }
+                _ => return Ok(None),
+            },
+            Found::Hidden => "the client may not copy the queue's ACL; grant it cdrwa there",
+        };
+        for parent in [model, self.root()] {
+            if !try_acl(client, parent, default).await?.is_some_and(|error| error.is(NoAuth)) {
+                return Ok(Some(Verdict::Exposed(reason)));
+            }
+        }
+        Ok(Some(Verdict::Default))
+    }
+}
+
+async fn read(client: &Client, path: &str) -> Result<Found, Error> {
+    match copyable_acl(client, path).await {
+        Ok(acl) => Ok(acl.map_or(Found::Hidden, Found::Acl)),
+        Err(error) if error.is(NoAuth) => Ok(Found::Hidden),
+        // The caller's own request reports an invalid path.
+        Err(error) if classify(&error) == ErrorClass::Rejected => Ok(Found::Missing),
+        Err(error) => Err(error),
+    }
+}
+
+/// Checks whether a new `root` would be open although its nearest ancestor is private.
+async fn check_ancestors(client: &Client, root: &str) -> Result<Verdict, Error> {
+    let is_public = |entry: &Acl| entry.id.scheme == "world" && entry.perms & Perms::READ != 0;
+    let mut path = root;
+    while path != "/" {
+        path = parent(path);
+        match read(client, path).await? {
+            Found::Missing => continue,
+            Found::Acl(acl) if acl.is_empty() || acl.iter().any(is_public) => break,
+            _ => {}
+        }
+        let denial = try_acl(client, path, &client.options().default_acl).await?;
+        if denial.is_some_and(|error| error.is(NoAuth)) {
+            break;
+        }
+        return Ok(Verdict::Exposed(
+            "a new root does not inherit the ACL of its parent; create the root with an ACL first",
+        ));
+    }
+    Ok(Verdict::Default)
+}
+
+/// Creates and uses a child of `parent` with `acl`, in a multi that is sure to fail, and returns
+/// the rejection. It is `BAD_VERSION` if the server has allowed every operation.
+///
+/// Only the server knows whether the client is a super user, and which entries match it.
+async fn try_acl(client: &Client, parent: &str, acl: &[Acl]) -> Result<Option<Error>, Error> {
+    let probe = format!("{}/acl-probe", parent.trim_end_matches('/'));
+    let child = format!("{probe}/child");
+    let ops = vec![
+        MultiOp::create(&probe, "", CreateMode::Persistent, acl),
+        MultiOp::set(&probe, "", -1),
+        MultiOp::create(&child, "", CreateMode::Persistent, acl),
+        MultiOp::delete(&child, -1),
+        MultiOp::check(&probe, i32::MAX),
+    ];
+    match client.multi(ops).await {
+        Err(error) if error.is(ConnectionLoss) => Err(error.with_outcome(Outcome::NotApplied)),
+        Err(error) if classify(&error) != ErrorClass::Rejected => Err(error),
+        outcome => Ok(outcome.err()),
+    }
+}

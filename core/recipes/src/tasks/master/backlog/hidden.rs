@@ -1,0 +1,104 @@
+//! Finds the waiting tasks that were created with an ACL that hides them from this client.
+//!
+//! A server sends no event for a znode that the client may not read, and none when an ACL changes.
+//! The `cversion` of `tasks` counts all creations and deletions, however. If it advances by more
+//! than the events account for, the tasks are listed again. The backlog then retries its read of
+//! each hidden task until the ACL allows it.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use pinfold_client::{Client, Error, EventKind, Stat};
+use tokio::time::sleep;
+
+use super::{Backlog, Source};
+use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::record::compact::CompactId;
+
+/// The time between two reads of the `cversion`.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// Compares the changes to `tasks` with the events that a watch has reported.
+pub(crate) struct HiddenTasks {
+    client: Client,
+    parent: String,
+    /// The `cversion` that the listings and the events account for.
+    expected: i32,
+    request: BoxFuture<'static, Finding>,
+}
+
+/// The reply to a request of [`HiddenTasks`].
+pub(crate) enum Finding {
+    Stat(Option<Stat>),
+    /// A page of the listing that makes up for this number of missed events.
+    Page(i32, Box<Listing>, Result<Option<Vec<CompactId>>, Error>),
+}
+
+impl HiddenTasks {
+    /// Reads the `cversion`. The caller must then discard its queued events and list the tasks.
+    pub(crate) async fn start(client: &Client, layout: &Layout) -> Result<HiddenTasks, Error> {
+        let (client, parent) = (client.clone(), layout.tasks());
+        let expected = client.exists(&parent).await?.unwrap_or_default().cversion;
+        let request = read_stat(&client, &parent);
+        Ok(HiddenTasks { client, parent, expected, request })
+    }
+
+    /// Counts the event of a waiting task.
+    pub(crate) fn on_event(&mut self, kind: EventKind) {
+        if matches!(kind, EventKind::Created | EventKind::Deleted) {
+            self.expected = self.expected.wrapping_add(1);
+        }
+    }
+
+    /// Waits for a reply, which the caller must pass to [`HiddenTasks::apply`] after it has handled
+    /// its queued events. This method is cancel safe.
+    pub(crate) async fn next(&mut self) -> Finding {
+        (&mut self.request).await
+    }
+
+    /// Adds the tasks that `backlog` lacks, and prepares the next request.
+    pub(crate) fn apply(&mut self, finding: Finding, backlog: &mut Backlog) {
+        let listing = match finding {
+            // Events that are newer than the stat can delay a listing, but never cause one.
+            Finding::Stat(Some(stat)) => match stat.cversion.wrapping_sub(self.expected) {
+                missed @ 1.. => {
+                    Some((missed, Box::new(Listing::ascending(self.parent.clone(), FULL_PAGE))))
+                }
+                _ => None,
+            },
+            Finding::Page(missed, listing, Ok(Some(tasks))) => {
+                for task in tasks {
+                    if !backlog.slots.contains(task) {
+                        backlog.insert_unread(task, Source::Listing);
+                    }
+                }
+                Some((missed, listing))
+            }
+            Finding::Page(missed, _, Ok(None)) => {
+                self.expected = self.expected.wrapping_add(missed);
+                None
+            }
+            Finding::Stat(None) | Finding::Page(.., Err(_)) => None,
+        };
+        self.request = match listing {
+            Some((missed, listing)) => read_page(self.client.clone(), missed, listing).boxed(),
+            None => read_stat(&self.client, &self.parent),
+        };
+    }
+}
+
+fn read_stat(client: &Client, parent: &str) -> BoxFuture<'static, Finding> {
+    let (client, parent) = (client.clone(), parent.to_owned());
+    Box::pin(async move {
+        sleep(INTERVAL).await;
+        Finding::Stat(client.exists(&parent).await.ok().flatten())
+    })
+}
+
+async fn read_page(client: Client, missed: i32, mut listing: Box<Listing>) -> Finding {
+    tokio::task::yield_now().await;
+    let page = listing.next(&client).await;
+    Finding::Page(missed, listing, page)
+}
