@@ -4,6 +4,7 @@ pub(super) mod copy;
 mod export_format;
 mod quota;
 mod read;
+mod subtree_acl;
 mod transfer;
 mod write;
 

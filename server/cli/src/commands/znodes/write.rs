@@ -7,7 +7,7 @@ use pinfold_client::{Acl, Client, CreateMode};
 use serde_json::json;
 
 use super::copy::{ZnodeWrite, write_all};
-use super::{Target, list_subtree, text, write_stdout};
+use super::{Target, list_subtree, subtree_acl, text, write_stdout};
 use crate::commands::session::input_failure;
 use crate::commands::text::parse_acls;
 use crate::commands::{Failure, parse_duration};
@@ -72,7 +72,8 @@ pub(crate) struct AclArgs {
     /// current ACL is printed.
     #[arg(index = 2, value_delimiter = ',')]
     acl: Vec<String>,
-    /// Sets the ACL of all descendants too.
+    /// Sets the ACL of all descendants too. On a task queue that is in use, this takes a few
+    /// seconds longer, so that it also covers the jobs that move meanwhile.
     #[arg(short = 'R', requires = "acl")]
     recursive: bool,
     #[command(flatten)]
@@ -160,12 +161,10 @@ pub(super) async fn acl(arguments: &AclArgs) -> Result<u8, Failure> {
             };
             return write_stdout(&output).map(drop);
         }
-        let paths = match arguments.recursive {
-            true => list_subtree(client, path).await?,
-            false => vec![path.to_owned()],
-        };
-        let set_acl = |path| (path, ZnodeWrite::SetAcl(acl.clone(), -1));
-        write_all(client, "setting ACLs", &Vec::from_iter(paths.into_iter().map(set_acl))).await
+        if arguments.recursive {
+            return subtree_acl::set(client, path, &acl).await;
+        }
+        Ok(client.set_acl(path, &acl, -1).await.map(drop)?)
     };
     target.run(work).await
 }
