@@ -4,6 +4,7 @@
 //! It parses in-memory bytes and returns certificates and keys as DER, so it does not depend on a
 //! TLS library.
 
+pub(crate) mod certificate;
 mod elliptic;
 #[cfg(feature = "key-stores")]
 mod jks;
@@ -68,6 +69,16 @@ impl StoreKind {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct StoreError(String);
+
+const NO_KEY: &str = "the store has no private key";
+
+impl StoreError {
+    /// Returns `true` if [`identity`] has failed because the store has only certificates.
+    #[doc(hidden)]
+    pub fn is_missing_key(&self) -> bool {
+        self.0 == NO_KEY
+    }
+}
 
 fn fail<T>(reason: impl Into<String>) -> Result<T, StoreError> {
     Err(StoreError(reason.into()))
@@ -146,7 +157,7 @@ pub fn identity(kind: StoreKind, bytes: &[u8], password: &str) -> Result<Identit
             fail("the store has a private key but no certificate")
         }
         Some(identity) => Ok(identity.with_public_key()),
-        None => fail("the store has no private key"),
+        None => fail(NO_KEY),
     }
 }
 

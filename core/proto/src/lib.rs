@@ -18,6 +18,8 @@ pub mod digest_md5;
 pub mod error;
 pub mod event;
 pub mod frame;
+#[doc(hidden)]
+pub mod internal;
 pub mod jute;
 #[cfg(feature = "pem")]
 pub mod keystore;
@@ -26,6 +28,7 @@ pub mod op;
 pub mod path;
 pub mod records;
 pub mod stat;
+mod text;
 
 pub use acl::{Acl, Id, Perms};
 pub use configuration::{Configuration, Member};

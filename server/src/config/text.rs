@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use pinfold_proto::internal::decode_text;
+
 /// Reads a file and decodes it as text.
 ///
 /// # Errors
@@ -15,20 +17,8 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
 /// Decodes `bytes` as UTF-16 if they start with a byte order mark, and as UTF-8 otherwise. Invalid
 /// UTF-8 is decoded as Latin-1, as in Java. This fallback ensures that a comment in another
 /// encoding does not cause an error.
-fn decode(bytes: &[u8]) -> String {
-    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
-        String::from_utf16_lossy(&units)
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
-        _ => {
-            let text = str::from_utf8(bytes).map(str::to_owned);
-            let text = text.unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect());
-            text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text)
-        }
-    }
+pub(crate) fn decode(bytes: &[u8]) -> String {
+    decode_text(bytes).unwrap_or_else(|| bytes.iter().copied().map(char::from).collect())
 }
 
 #[cfg(test)]

@@ -2,11 +2,15 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use x509_cert::der::{self, Reader, SliceReader, asn1::AnyRef};
 
 use super::{Contents, Identity, StoreError, fail};
+use crate::text::decode_text;
 
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";
+/// The remedy for a key whose encryption is not supported.
+const CONVERT_KEY: &str = "convert it with `openssl pkcs8 -topk8 -v2 aes256 -in KEY -out NEW_KEY`";
 
 /// Reads a private key and its certificate chain from one PEM file. The key may come before or
 /// after the certificates.
@@ -18,20 +22,45 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Contents, StoreError>
 }
 
 pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<Vec<u8>>, StoreError> {
-    let is_certificate =
-        |label: &str| matches!(label, "CERTIFICATE" | "X509 CERTIFICATE" | "TRUSTED CERTIFICATE");
     let mut found = Vec::new();
-    for section in sections(bytes)? {
-        if is_certificate(section.label) {
-            found.push(section.decode()?);
+    for section in sections(&text(bytes))? {
+        match section.label {
+            "CERTIFICATE" | "X509 CERTIFICATE" => found.push(section.decode()?),
+            "TRUSTED CERTIFICATE" => found.push(remove_trust_settings(&section.decode()?)?),
+            _ => {}
         }
     }
     Ok(found)
 }
 
+/// Returns the certificate without the trust settings that OpenSSL appends to it.
+fn remove_trust_settings(bytes: &[u8]) -> Result<Vec<u8>, StoreError> {
+    /// The tag of the uses for which OpenSSL rejects the certificate.
+    const REJECTED_USES: u8 = 0xa0;
+    let split = || -> der::Result<_> {
+        let mut reader = SliceReader::new(bytes)?;
+        let (certificate, mut has_rejections) = (reader.tlv_bytes()?, false);
+        if !reader.is_finished() {
+            let mut settings = SliceReader::new(reader.decode::<AnyRef<'_>>()?.value())?;
+            while !settings.is_finished() {
+                has_rejections |= settings.tlv_bytes()?.first() == Some(&REJECTED_USES);
+            }
+        }
+        Ok((certificate, has_rejections))
+    };
+    match split() {
+        Ok((certificate, false)) => Ok(certificate.to_vec()),
+        Ok((_, true)) => fail(
+            "a TRUSTED CERTIFICATE is marked as rejected for some uses; remove it, or convert it \
+             with `openssl x509 -in FILE -out NEW_FILE` to trust it for all uses",
+        ),
+        Err(error) => fail(format!("the TRUSTED CERTIFICATE section is malformed: {error}")),
+    }
+}
+
 /// Returns the first private key in the file, decrypting it if necessary.
 pub(super) fn key(bytes: &[u8], password: &str) -> Result<Option<Vec<u8>>, StoreError> {
-    for section in sections(bytes)? {
+    for section in sections(&text(bytes))? {
         match section.label {
             "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => {
                 return section.decode().map(Some);
@@ -57,10 +86,13 @@ fn decrypt_key(der: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
         return fail("the key is encrypted, but no password was given");
     }
     let Ok(encrypted) = pkcs8::EncryptedPrivateKeyInfoRef::try_from(der) else {
-        return fail("the key uses an unsupported encryption scheme: expected PBES2");
+        return fail(format!("the key's encryption is not supported; {CONVERT_KEY}"));
     };
     match encrypted.decrypt(password) {
         Ok(key) => Ok(key.as_bytes().to_vec()),
+        Err(error) if encrypted.encryption_algorithm.pbes2().is_none() => {
+            fail(format!("PBES1 key encryption is not supported ({error}); {CONVERT_KEY}"))
+        }
         Err(error) => fail(format!("cannot decrypt the key; check the password ({error})")),
     }
 }
@@ -73,7 +105,7 @@ struct Section<'a> {
 impl Section<'_> {
     fn decode(&self) -> Result<Vec<u8>, StoreError> {
         if self.body.contains("Proc-Type:") {
-            return fail("legacy key encryption is not supported; convert with `openssl pkcs8`");
+            return fail(format!("legacy key encryption is not supported; {CONVERT_KEY}"));
         }
         let text: String = self.body.split_ascii_whitespace().collect();
         match STANDARD.decode(text) {
@@ -83,10 +115,12 @@ impl Section<'_> {
     }
 }
 
-fn sections(bytes: &[u8]) -> Result<Vec<Section<'_>>, StoreError> {
-    let Ok(mut rest) = std::str::from_utf8(bytes) else {
-        return fail("not a PEM file: the contents are not valid UTF-8");
-    };
+/// Decodes a file. The comments between its sections can have any encoding.
+fn text(bytes: &[u8]) -> String {
+    decode_text(bytes).unwrap_or_else(|| String::from_utf8_lossy(bytes).into_owned())
+}
+
+fn sections(mut rest: &str) -> Result<Vec<Section<'_>>, StoreError> {
     let mut found = Vec::new();
     while let Some(begin) = rest.find(BEGIN) {
         rest = &rest[begin + BEGIN.len()..];
@@ -100,7 +134,10 @@ fn sections(bytes: &[u8]) -> Result<Vec<Section<'_>>, StoreError> {
         rest = &remainder[end + DASHES.len()..];
     }
     if found.is_empty() {
-        return fail("not a PEM file: no BEGIN line found");
+        return fail(
+            "not a PEM file: no BEGIN line found; convert a DER file with `openssl x509 -inform \
+             DER -in FILE` or `openssl pkey -inform DER -in FILE`",
+        );
     }
     Ok(found)
 }

@@ -105,3 +105,20 @@ fn parses_store_kind_from_name_and_extension() {
     assert!(StoreKind::from_path(Path::new("a.bcfks")).is_err());
     assert!(StoreKind::from_path(Path::new("a")).is_err());
 }
+
+#[test]
+fn reads_the_pem_files_that_openssl_and_editors_write() {
+    let expected = identity(StoreKind::Pem, &bytes("client.pem"), PASSWORD).unwrap();
+    let text = String::from_utf8(bytes("client.pem")).unwrap();
+    let wide = [0xff, 0xfe].into_iter().chain(text.encode_utf16().flat_map(u16::to_le_bytes));
+    let latin = [b"friendlyName: Gr\xfc\xdfe\n", text.as_bytes()].concat();
+    for file in [wide.collect(), latin] {
+        assert_eq!(identity(StoreKind::Pem, &file, PASSWORD).unwrap(), expected);
+    }
+    let read = |key| identity_of_parts(text.as_bytes(), &bytes(key), PASSWORD);
+    assert_eq!(read("client-des3.key").unwrap().chain, expected.chain);
+    let error = read("client-pbes1.key").unwrap_err().to_string();
+    assert!(error.contains("`openssl pkcs8 -topk8"), "{error}");
+    let load = |name| trusted(StoreKind::Pem, &bytes(name), "").unwrap();
+    assert_eq!(load("ca-trusted.pem"), load("ca.pem"));
+}

@@ -44,3 +44,10 @@ openssl x509 -req -in leaf.csr -CA version1-authority.pem -CAkey ca.key -days 36
     -set_serial 2 -out leaf.crt
 cat leaf.key leaf.crt >version1.pem
 rm ca.key leaf.key leaf.csr leaf.crt
+# The key encryption of `openssl req` in OpenSSL 3.0, an older one, and OpenSSL's trust settings.
+encrypt() {
+    openssl pkcs8 -topk8 -in client.pem -passin pass:pinfold -passout pass:pinfold "$@"
+}
+encrypt -v2 des3 -out client-des3.key
+encrypt -v1 PBE-SHA1-3DES -out client-pbes1.key
+openssl x509 -in ca.pem -addtrust clientAuth -out ca-trusted.pem

@@ -1,0 +1,5 @@
+//! The exports that only Pinfold's own crates use. They can change with any release.
+
+#[cfg(feature = "pem")]
+pub use crate::keystore::certificate::CertificateFacts;
+pub use crate::text::decode_text;
