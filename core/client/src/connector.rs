@@ -1,29 +1,47 @@
-//! Builds the rustls configuration from the [`Tls`] options, and creates TLS connections.
+//! Creates TLS connections with the certificates that are in the client's files at the time.
 
+mod configuration;
+mod files;
 mod system_roots;
 mod tls_connection;
 mod verifier;
 
-use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
-use pinfold_proto::keystore::{self, Identity, StoreKind};
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, Der, PrivateKeyDer, ServerName, TrustAnchor};
-use rustls::{ClientConfig, ClientConnection, RootCertStore};
+use rustls::ClientConnection;
+use rustls::pki_types::ServerName;
 
 use crate::hosts::address::host_and_zone;
 use crate::{Error, ErrorKind, Tls, Verify};
+use configuration::Configuration;
+use files::Files;
 pub(crate) use tls_connection::TlsConnection;
-use verifier::{NoVerifier, Verifier};
+
+/// How long a connection attempt waits for the files before it uses their previous contents.
+const RELOAD_TIMEOUT: Duration = Duration::from_millis(500);
+/// The minimum time between two reads of the system's trust store, which is large.
+const SYSTEM_ROOTS_LIFETIME: Duration = Duration::from_secs(5);
 
 /// Creates the TLS state for each new connection.
 #[derive(Clone)]
-pub(crate) struct Connector {
-    config: Arc<ClientConfig>,
+pub(crate) struct Connector(Arc<Inner>);
+
+struct Inner {
+    tls: Tls,
     server_name: Option<ServerName<'static>>,
+    current: Mutex<Configuration>,
+    /// This is `None` while a reload is in progress.
+    latest: Mutex<Option<Latest>>,
+}
+
+/// The latest contents of the files, which may be unusable.
+struct Latest {
+    files: Files,
+    built: Result<Configuration, Error>,
+    built_at: Instant,
+    /// The problem with the files that was last logged.
+    problem: Option<String>,
 }
 
 impl Connector {
@@ -33,125 +51,78 @@ impl Connector {
     /// Returns `INVALID_ARGUMENT` if a file cannot be used. The message names the option, the file
     /// and the cause.
     pub(crate) fn load(tls: &Tls) -> Result<Connector, Error> {
-        let provider = Arc::new(ring::default_provider());
-        let verifier = verifier(tls, &provider)?;
-        let invalid = |reason: String| Error::new(ErrorKind::InvalidArgument, reason);
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| invalid(error.to_string()))?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier);
-        let config = match load_identity(tls)? {
-            None => builder.with_no_client_auth(),
-            Some(Identity { chain, key }) => {
-                let file = tls.cert_file.as_deref().unwrap_or(Path::new(""));
-                let cert_error = |reason: String| file_error("tls_cert_file", file, &reason);
-                let key =
-                    PrivateKeyDer::try_from(key).map_err(|error| cert_error(error.to_owned()))?;
-                let chain = chain.into_iter().map(CertificateDer::from).collect();
-                builder.with_client_auth_cert(chain, key).map_err(|e| cert_error(e.to_string()))?
-            }
+        let files = Files::read(tls)?;
+        let current = Configuration::build(tls, &files)?;
+        let parse = |name: &String| {
+            ServerName::try_from(name.clone()).map_err(|error| {
+                let message = format!("invalid tls_server_name {name:?}: {error}");
+                Error::new(ErrorKind::InvalidArgument, message)
+            })
         };
-        let server_name =
-            match &tls.server_name {
-                Some(name) => Some(ServerName::try_from(name.clone()).map_err(|error| {
-                    invalid(format!("invalid tls_server_name {name:?}: {error}"))
-                })?),
-                None => None,
-            };
-        Ok(Connector { config: Arc::new(config), server_name })
+        let server_name = tls.server_name.as_ref().map(parse).transpose()?;
+        let (built, built_at) = (Ok(current.clone()), Instant::now());
+        let latest = Mutex::new(Some(Latest { files, built, built_at, problem: None }));
+        let (tls, current) = (tls.clone(), Mutex::new(current));
+        Ok(Connector(Arc::new(Inner { tls, server_name, current, latest })))
+    }
+
+    /// Reads the files again. The previous certificates stay in use if the files are unusable, or
+    /// while only the previous client certificate is valid.
+    pub(crate) async fn reload(&self) {
+        let inner = self.0.clone();
+        let reload = tokio::task::spawn_blocking(move || inner.reload());
+        // A reload that takes longer serves the next attempt.
+        let _ = tokio::time::timeout(RELOAD_TIMEOUT, reload).await;
     }
 
     /// Creates the TLS state for a connection to `address`, which has the form `host:port`.
     pub(crate) fn connect(&self, address: &str) -> std::io::Result<TlsConnection> {
-        let name = match &self.server_name {
+        let name = match &self.0.server_name {
             Some(name) => name.clone(),
             None => {
                 let (host, _) = host_and_zone(address);
                 ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?
             }
         };
-        let connection = ClientConnection::new(self.config.clone(), name);
+        let config = lock(&self.0.current).rustls.clone();
+        let connection = ClientConnection::new(config, name);
         Ok(TlsConnection(Box::new(connection.map_err(std::io::Error::other)?)))
     }
 }
 
-fn verifier(
-    tls: &Tls,
-    provider: &Arc<CryptoProvider>,
-) -> Result<Arc<dyn ServerCertVerifier>, Error> {
-    if tls.verify == Verify::None {
-        return Ok(Arc::new(NoVerifier(provider.clone())));
-    }
-    let trusted = load_trusted(tls)?;
-    let mut roots = RootCertStore::empty();
-    // System trust stores usually contain a few certificates that rustls cannot parse.
-    let authorities = trusted.iter().filter(|trusted| keystore::is_authority(trusted));
-    roots.add_parsable_certificates(authorities.cloned());
-    if roots.is_empty() && !trusted.is_empty() {
-        // rustls requires at least one root certificate. Add a placeholder root, because the trust
-        // store contains only server certificates.
-        roots.roots.push(placeholder_root());
-    }
-    let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone())
-        .build()
-        .map_err(|error| {
-            let file = tls.ca_file.as_deref().unwrap_or(Path::new(""));
-            file_error("tls_ca_file", file, &error.to_string())
-        })?;
-    let checks_name = tls.verify == Verify::Full;
-    Ok(Arc::new(Verifier { authorities: verifier, trusted, checks_name }))
-}
-
-/// Returns a trust anchor with an empty name and key, which cannot validate any certificate.
-fn placeholder_root() -> TrustAnchor<'static> {
-    let empty = Der::from_slice(&[]);
-    TrustAnchor { subject: empty.clone(), subject_public_key_info: empty, name_constraints: None }
-}
-
-/// Loads the trusted certificates from `ca_file`, or from the system store if it is not set.
-fn load_trusted(tls: &Tls) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let Some(file) = &tls.ca_file else {
-        let trusted = system_roots::load();
-        if trusted.is_empty() {
-            let reason = "the system trust store contains no certificates; set tls_ca_file";
-            return Err(Error::new(ErrorKind::InvalidArgument, reason));
+impl Inner {
+    fn reload(&self) {
+        let Some(mut latest) = lock(&self.latest).take() else { return };
+        let before = latest.files.clone();
+        let read = latest.files.read_again();
+        let uses_system_roots = self.tls.ca_file.is_none() && self.tls.verify != Verify::None;
+        if latest.files != before
+            || (uses_system_roots && latest.built_at.elapsed() >= SYSTEM_ROOTS_LIFETIME)
+        {
+            latest.built = Configuration::build(&self.tls, &latest.files);
+            latest.built_at = Instant::now();
         }
-        return Ok(trusted);
-    };
-    let bytes = read("tls_ca_file", file)?;
-    let password = tls.store_password.as_deref().unwrap_or("");
-    let trusted = keystore::trusted(StoreKind::of(&bytes), &bytes, password)
-        .map_err(|error| file_error("tls_ca_file", file, &error.to_string()))?;
-    Ok(trusted.into_iter().map(CertificateDer::from).collect())
-}
-
-/// Loads the client's private key and certificate chain, if they are configured.
-fn load_identity(tls: &Tls) -> Result<Option<Identity>, Error> {
-    let Some(file) = &tls.cert_file else {
-        return match &tls.key_file {
-            Some(key) => Err(file_error("tls_key_file", key, "tls_cert_file must also be set")),
-            None => Ok(None),
-        };
-    };
-    let bytes = read("tls_cert_file", file)?;
-    let password = tls.store_password.as_deref().unwrap_or("");
-    let identity = match &tls.key_file {
-        Some(key_file) => {
-            keystore::identity_of_parts(&bytes, &read("tls_key_file", key_file)?, password)
+        let problem = read.and(self.adopt(&latest)).err().map(|error| error.message().to_owned());
+        if let Some(error) = problem.as_ref().filter(|_| problem != latest.problem) {
+            tracing::warn!(error, "cannot reload a TLS file; using its previous contents");
         }
-        None => keystore::identity(StoreKind::of(&bytes), &bytes, password),
-    };
-    identity.map(Some).map_err(|error| file_error("tls_cert_file", file, &error.to_string()))
+        *lock(&self.latest) = Some(Latest { problem, ..latest });
+    }
+
+    /// Uses the latest configuration for new connections, or returns the reason not to.
+    fn adopt(&self, latest: &Latest) -> Result<(), Error> {
+        let (built, mut current) = (latest.built.clone()?, lock(&self.current));
+        if let Some(cert) = &latest.files.cert
+            && !built.is_valid()
+            && current.is_valid()
+        {
+            return Err(cert.error("the certificate is expired or not yet valid"));
+        }
+        *current = built;
+        Ok(())
+    }
 }
 
-fn read(option: &str, file: &Path) -> Result<Vec<u8>, Error> {
-    std::fs::read(file).map_err(|error| file_error(option, file, &error.to_string()))
-}
-
-fn file_error(option: &str, file: &Path, reason: &str) -> Error {
-    Error::new(
-        ErrorKind::InvalidArgument,
-        format!("cannot use {option} {}: {reason}", file.display()),
-    )
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

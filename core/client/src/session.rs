@@ -20,6 +20,7 @@ mod backoff;
 pub(crate) mod chain;
 mod compat;
 mod connection;
+mod failure_log;
 mod handshake;
 mod in_flight;
 mod version_detection;
@@ -27,6 +28,7 @@ mod writable_server;
 
 use backoff::Backoff;
 use connection::{Connection, Disconnect};
+use failure_log::FailureLog;
 use handshake::Attempt;
 use version_detection::VersionCache;
 
@@ -60,6 +62,7 @@ pub(crate) struct Session {
     /// The address of the most recent connection attempt.
     address: String,
     history: History,
+    failures: FailureLog,
     /// How long the last successful connection attempt took, or `None` before the first one.
     attempt_duration: Option<Duration>,
     /// The pending close calls, which complete after all other calls.
@@ -93,6 +96,7 @@ impl Session {
             next_host: 0,
             address: String::new(),
             history: History::default(),
+            failures: FailureLog::default(),
             attempt_duration: None,
             close_waiters: Vec::new(),
             auth_failure: None,
@@ -192,6 +196,7 @@ impl Session {
         let mut session = Session::new(next, self.chain.clone());
         std::mem::swap(&mut session.watches, &mut self.watches);
         session.versions = std::mem::take(&mut self.versions);
+        session.failures = std::mem::take(&mut self.failures);
         session.history = std::mem::take(&mut self.history);
         *self = session;
     }

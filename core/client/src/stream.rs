@@ -42,6 +42,9 @@ impl Stream {
         limit: Duration,
         history: &mut History,
     ) -> io::Result<Stream> {
+        if let Some(connector) = &config.connector {
+            connector.reload().await;
+        }
         let socket = match &config.options.world {
             Some(world) => Transport::Simulated(world.connect(address).await?),
             None => Transport::Tcp(connect(address, config, limit, history).await?),

@@ -18,10 +18,11 @@ pub enum Verify {
 
 /// The TLS configuration for all of a client's connections.
 ///
-/// The client supports TLS 1.2 and 1.3. Certificates must be X.509 version 3 and must list the
-/// server's names as subject alternative names. The common name is ignored.
+/// The client supports TLS 1.2 and 1.3. A server's certificate must be X.509 version 3 and must
+/// list the server's names as subject alternative names. The common name is ignored.
 ///
-/// The files are read when the client starts, and again by [`crate::Client::renew`].
+/// The files are read when the client starts, and again before each connection attempt. If they
+/// have become unusable, the client logs a warning and uses their previous contents.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Tls {
     /// A PEM, PKCS#12 or JKS file with the certificates to trust. If `None`, the operating system's

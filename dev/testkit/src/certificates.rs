@@ -68,6 +68,13 @@ impl Authority {
         self.sign(&params)
     }
 
+    /// Issues a certificate that has alternative names, but an empty subject.
+    pub fn issue_without_subject(&self) -> Issued {
+        let mut parameters = parameters("");
+        parameters.distinguished_name.remove(DnType::CommonName);
+        self.sign(&parameters)
+    }
+
     /// Issues a certificate that expired on 1 January 2001.
     pub fn issue_expired(&self, name: &str) -> Issued {
         let mut parameters = parameters(name);

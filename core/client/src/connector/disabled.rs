@@ -18,6 +18,10 @@ impl Connector {
         Err(Error::new(ErrorKind::InvalidArgument, reason))
     }
 
+    pub(crate) async fn reload(&self) {
+        match *self {}
+    }
+
     pub(crate) fn connect(&self, _: &str) -> io::Result<TlsConnection> {
         match *self {}
     }

@@ -6,7 +6,7 @@
 use std::io::{self, ErrorKind, Read, Write};
 
 use bytes::BytesMut;
-use rustls::ClientConnection;
+use rustls::{AlertDescription, CertificateError, ClientConnection, Error};
 
 use crate::stream::Transport;
 
@@ -100,7 +100,7 @@ impl TlsConnection {
         if let Err(error) = processed {
             // Try to send the alert to the server. A failure to send it is harmless.
             let _ = self.flush_tls(socket);
-            return Err(io::Error::new(ErrorKind::InvalidData, error));
+            return Err(io::Error::new(ErrorKind::InvalidData, explain(&error)));
         }
         if count == 0 && self.0.is_handshaking() {
             let reason = "the server closed the connection during the TLS handshake";
@@ -127,6 +127,37 @@ impl TlsConnection {
             }
         }
     }
+}
+
+/// Describes a TLS error, with the remedy if it concerns a certificate.
+fn explain(error: &Error) -> String {
+    const ISSUE: &str = "issue the server a certificate that names its host in an extension, as \
+                         with `openssl req -x509 -addext subjectAltName=DNS:HOST`";
+    let remedy = match error {
+        Error::InvalidCertificate(cause) => match cause {
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                "add the authority of the server's certificate to tls_ca_file"
+            }
+            CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+                ISSUE
+            }
+            CertificateError::Other(other)
+                if other.0.downcast_ref() == Some(&webpki::Error::UnsupportedCertVersion) =>
+            {
+                ISSUE
+            }
+            _ => return error.to_string(),
+        },
+        Error::AlertReceived(AlertDescription::CertificateExpired) => {
+            "the certificate in tls_cert_file is expired or not yet valid"
+        }
+        Error::AlertReceived(AlertDescription::UnknownCA) => {
+            "the server does not trust the authority of the certificate in tls_cert_file"
+        }
+        Error::AlertReceived(AlertDescription::CertificateRequired) => "set tls_cert_file",
+        _ => return error.to_string(),
+    };
+    format!("{error}: {remedy}")
 }
 
 /// Adapts a [`Transport`] to the `Read` and `Write` traits that rustls expects.

@@ -51,6 +51,10 @@ async fn step(
     if header.err != 0 {
         let reason = match ErrorCode::from_i32(header.err) {
             Some(ErrorCode::Unimplemented) => "the server does not support SASL".to_owned(),
+            // A server that requires SASL reports a wrong password with this code.
+            Some(ErrorCode::SessionClosedRequireSaslAuth) => {
+                "SASL authentication failed: the user or the password is wrong".to_owned()
+            }
             Some(code) => format!("SASL authentication failed with {}", code.name()),
             None => format!("SASL authentication failed with error code {}", header.err),
         };

@@ -7,7 +7,7 @@ use pinfold_proto::frame;
 use pinfold_proto::records::{ConnectRequest, ConnectResponse};
 use tokio::time::{Instant, timeout};
 
-use super::{Session, version_detection};
+use super::{FailureLog, Session, version_detection};
 use crate::stream::Stream;
 use crate::wire::ServerVersion;
 use crate::{SessionState, SessionToken, sasl};
@@ -36,7 +36,8 @@ impl Session {
     pub(super) async fn attempt(&mut self) -> Attempt {
         self.shared.lifecycle.resumed().await;
         let addresses = &self.shared.config.hosts.addresses;
-        self.address.clone_from(&addresses[self.next_host % addresses.len()]);
+        let (host, hosts) = (self.next_host % addresses.len(), addresses.len());
+        self.address.clone_from(&addresses[host]);
         let address = self.address.clone();
         self.shared.last_failure.record_attempt(&address);
         self.next_host = (self.next_host + 1) % addresses.len();
@@ -56,12 +57,14 @@ impl Session {
         let failure = match timeout(total_limit, attempt).await {
             Ok(Ok(attempt)) => {
                 self.attempt_duration = Some(started.elapsed());
+                self.failures = FailureLog::default();
                 return attempt;
             }
             Ok(Err(error)) => format!("{address}: {error}"),
             Err(_) => format!("{address}: no response within {total_limit:.1?}"),
         };
         tracing::info!("failed to connect to {failure}");
+        self.failures.record(host, hosts, &failure);
         self.shared.last_failure.set(failure);
         Attempt::Failed
     }

@@ -7,6 +7,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use bytes::Bytes;
+use pinfold_proto::internal::decode_text;
 
 use crate::{Acl, Perms};
 
@@ -104,14 +105,17 @@ fn expand(text: &str) -> Result<Vec<String>, String> {
 /// Returns the non-empty lines of `file`, trimmed.
 fn read_lines(file: &Path) -> Result<Vec<String>, String> {
     let read = || {
-        let mut text = String::new();
-        File::open(file)?.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)?;
-        if text.len() as u64 > MAX_FILE_BYTES {
+        let mut bytes = Vec::new();
+        File::open(file)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+        if bytes.len() as u64 > MAX_FILE_BYTES {
             let message = format!("the file exceeds the limit of {MAX_FILE_BYTES} bytes");
             return Err(io::Error::other(message));
         }
-        Ok(text)
+        decode_text(&bytes).ok_or_else(|| io::Error::other("the file is not valid UTF-8"))
     };
     let text = read().map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+    if text.trim().is_empty() {
+        tracing::warn!("{} is empty, so it sets no hosts or credentials", file.display());
+    }
     Ok(text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect())
 }

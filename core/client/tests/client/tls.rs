@@ -264,3 +264,51 @@ async fn port_of_the_wrong_kind_is_named_in_the_error() {
         assert!(error.message().contains(expected), "{error}");
     }
 }
+
+#[tokio::test]
+async fn new_sessions_use_the_latest_usable_files() {
+    let (dir, authority, ca_file) = setup();
+    let server = serve(dir.path(), &authority.issue("server").pem(), &authority.pem, "need");
+    let install = |text: &str| write(dir.path(), "client.pem", text);
+    let cert_file = Some(install(&authority.issue("first").pem()));
+    let tls = Some(Tls { ca_file: Some(ca_file.clone()), cert_file, ..Tls::default() });
+    let mut client = Client::connect(Options { tls, ..options(localhost(&server)) }).await.unwrap();
+    // The trust store stays in use although its file is gone.
+    std::fs::remove_file(ca_file).unwrap();
+    let (second, third) = (authority.issue("second"), authority.issue("third"));
+    for (text, expected) in [
+        (second.pem(), "CN=second"),
+        (third.pem()[..100].to_owned(), "CN=second"),
+        (format!("{}{}", third.certificate, second.key), "CN=second"),
+        (authority.issue_expired("expired").pem(), "CN=second"),
+        (third.pem(), "CN=third"),
+    ] {
+        install(&text);
+        client.suspend();
+        client.states().wait_for(|state| state.is_final()).await.unwrap();
+        client.resume();
+        client = client.living();
+        let identities = client.who_am_i().await.unwrap();
+        assert!(identities.iter().any(|it| it.user == expected), "{expected}: {identities:?}");
+    }
+}
+
+#[tokio::test]
+async fn version_1_client_certificate_is_accepted() {
+    let (dir, authority, ca_file) = setup();
+    let trusted = std::fs::read_to_string(store("version1-authority.pem")).unwrap();
+    let server = serve(dir.path(), &authority.issue("server").pem(), &trusted, "need");
+    let cert_file = Some(store("version1.pem"));
+    let tls = Some(Tls { ca_file: Some(ca_file), cert_file, ..Tls::default() });
+    Client::connect(Options { tls, ..options(localhost(&server)) }).await.unwrap();
+}
+
+#[tokio::test]
+async fn certificate_without_a_subject_has_no_identity() {
+    let (dir, authority, ca_file) = setup();
+    let server = serve(dir.path(), &authority.issue("server").pem(), &authority.pem, "need");
+    let cert_file = Some(write(dir.path(), "client.pem", &authority.issue_without_subject().pem()));
+    let tls = Some(Tls { ca_file: Some(ca_file), cert_file, ..Tls::default() });
+    let client = Client::connect(Options { tls, ..options(localhost(&server)) }).await.unwrap();
+    assert!(client.who_am_i().await.unwrap().iter().all(|it| it.scheme == "ip"));
+}
