@@ -140,6 +140,14 @@ async fn serve_tls(
         Ok(Secured { stream, subject }) => {
             if let Some(subject) = subject {
                 tracing::debug!(%peer, subject, "client presented a certificate");
+                let log = &shared.statistics.rejection_log;
+                if subject.is_empty() && log.allows(&format!("{} no subject", peer.ip())) {
+                    tracing::warn!(
+                        %peer,
+                        "a client's certificate has no subject, so the client has no x509 \
+                         identity; issue the certificate with a common name"
+                    );
+                }
                 connection.add_auth(&authentication::certificate_ids(&shared.config, subject));
             }
             let (input, output) = tokio::io::split(RecordPerFrame::new(stream));

@@ -40,9 +40,10 @@ impl Security {
     pub(crate) fn load(config: &Config) -> Result<Security, ServerError> {
         let provided = |name: &str| config.sasl.providers.contains(name);
         let tls = TlsServer::load(&config.tls)?;
+        let users = SaslUsers::load(&config.sasl)?;
         let schemes = Schemes {
             digest: !config.authentication.digest_disabled,
-            sasl: provided("sasl"),
+            sasl: users.is_some() || provided("sasl"),
             x509: tls.is_some() || provided("x509"),
         };
         let enforced = config.sasl.enforced_schemes();
@@ -57,11 +58,13 @@ impl Security {
                 return Err(invalid("", "must be set when enforce.auth.enabled is true"));
             }
             if let Some(name) = enforced.iter().find(|name| !schemes.is_enabled(name)) {
-                let reason = "scheme is not available; enable sasl or x509 with authProvider.N";
+                let reason = "scheme is not available; sasl needs a JAAS file in \
+                              java.security.auth.login.config, and x509 a TLS port, or else an \
+                              authProvider.N";
                 return Err(invalid(name, reason));
             }
         }
-        Ok(Security { tls, users: SaslUsers::load(&config.sasl)?, enforced, schemes })
+        Ok(Security { tls, users, enforced, schemes })
     }
 
     /// Returns `true` if a client with these identities satisfies mandatory authentication.

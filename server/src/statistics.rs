@@ -132,6 +132,8 @@ pub(crate) struct Statistics {
     pub(crate) sasl_log: LogRateLimit,
     /// Limits the log lines about rejected connections and handshakes, which clients retry.
     pub(crate) rejection_log: DistinctLog,
+    /// Limits the log lines about failed logins to the admin server.
+    pub(crate) login_log: DistinctLog,
     outstanding: AtomicI64,
 }
 

@@ -13,6 +13,7 @@ use pinfold_proto::acl::{Acl, Id, Perms};
 use pinfold_proto::records::AuthPacket;
 use pinfold_state::acl;
 
+use crate::config;
 use crate::security::authentication;
 use crate::shared::Shared;
 
@@ -103,7 +104,8 @@ impl Caller {
             false if !is_forwarded => Origin::Remote,
             _ => Origin::Forwarded,
         };
-        let authorization = text(&AUTHORIZATION).filter(|text| !text.is_empty()).map(str::to_owned);
+        let authorization = headers.get(AUTHORIZATION).filter(|value| !value.is_empty());
+        let authorization = authorization.map(|value| config::text::decode(value.as_bytes()));
         Caller { address, origin, authorization, certificate_ids }
     }
 
@@ -178,6 +180,22 @@ impl Caller {
             ids.insert(0, self.address_id());
         }
         ids
+    }
+
+    /// Counts and logs a request whose credentials were not accepted.
+    pub(super) fn record_failed_login(&self, shared: &Shared) {
+        /// The number of characters after which a user name is cut off.
+        const MAX_USER_LEN: usize = 64;
+        let Some(header) = &self.authorization else { return };
+        shared.statistics.auth_failed.add(1);
+        // Credentials without a colon may be a password or a token.
+        let named = header.strip_prefix("digest ").and_then(|rest| rest.split_once(':'));
+        let certified = self.certificate_ids.last().map_or("", |id| &id.id);
+        let user = named.map_or(certified, |(user, _)| user);
+        let (user, address) = (String::from_iter(user.chars().take(MAX_USER_LEN)), self.address);
+        if shared.statistics.login_log.allows(&format!("{address} {user}")) {
+            tracing::warn!(%address, user, "a login to the console or the admin server failed");
+        }
     }
 
     /// Returns the caller's IP address.

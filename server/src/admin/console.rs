@@ -235,7 +235,7 @@ impl Console {
         let user = match ConsoleUser::admit(&self.shared, caller, route.scope) {
             Ok(user) => user,
             Err(denial) => {
-                let (status, response) = denied(&self.shared, name, denial);
+                let (status, response) = denied(&self.shared, caller, name, denial);
                 return reply(status, JSON, serde_json::to_string(&response).unwrap_or_default());
             }
         };
@@ -269,7 +269,7 @@ impl Console {
             ConsoleEndpoint::Sessions => Ok(queries::sessions(shared).await),
             ConsoleEndpoint::Ensemble => Ok(queries::ensemble(shared).await),
             ConsoleEndpoint::History => Ok(self.history.to_json()),
-            ConsoleEndpoint::Identity => Ok(identity::describe(shared, &query, &user)),
+            ConsoleEndpoint::Identity => Ok(identity::describe(shared, caller, &query, &user)),
             ConsoleEndpoint::Queues(read) => {
                 // The thread owns the permit, because it continues if the caller disconnects.
                 let permit = self.queue_readers.clone().acquire_owned().await;

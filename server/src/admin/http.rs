@@ -281,7 +281,7 @@ impl HttpConnection {
                 (StatusCode::OK, CommandResponse::error(&name, format!("Unknown command: {name}")))
             }
             Some(command) => match caller.authorize(command.access, shared) {
-                Err(denial) => denied(shared, command.names[0], denial),
+                Err(denial) => denied(shared, caller, command.names[0], denial),
                 Ok(()) => {
                     if let Some(transfer) = Transfer::named(command.names[0]) {
                         return transfer.respond(shared, &self.rate_limits, &query, request).await;
@@ -328,7 +328,8 @@ fn reject_console_request(shared: &Shared, caller: &Caller, path: &str) -> Optio
         return Some(reply(StatusCode::NOT_FOUND, TEXT, text));
     }
     let endpoint = path.strip_prefix(CONSOLE)?.strip_prefix("/api/")?;
-    let (status, response) = denied(shared, endpoint, caller.check_enforced_schemes(shared).err()?);
+    let (status, response) =
+        denied(shared, caller, endpoint, caller.check_enforced_schemes(shared).err()?);
     Some(reply(status, JSON, json::text(&response)))
 }
 
@@ -358,13 +359,16 @@ fn query(text: &str) -> Query {
     query
 }
 
-/// Builds the response to a denied request, and counts it if it may be a failed login.
+/// Builds the response to a denied request, and records it if it may be a failed login.
 pub(super) fn denied(
     shared: &Shared,
+    caller: &Caller,
     command: &str,
     denial: AccessError,
 ) -> (StatusCode, CommandResponse) {
-    shared.statistics.auth_failed.add(u64::from(denial.is_failed_login()));
+    if denial.is_failed_login() {
+        caller.record_failed_login(shared);
+    }
     let (status, message) = match denial {
         AccessError::MissingCredentials => (
             StatusCode::UNAUTHORIZED,

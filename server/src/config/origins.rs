@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::config::properties;
-use crate::config::setting::Setting;
+use crate::config::setting::{HIDDEN, Setting, is_secret};
 use crate::error::ServerError;
 
 /// The prefixes of the settings that ZooKeeper only reads from JVM system properties. ZooKeeper
@@ -109,15 +109,6 @@ const STRICT_BOOLEANS: [&str; 6] = [
     "multiAddress.reachabilityCheckEnabled",
     "syncEnabled",
 ];
-
-/// The placeholder that is shown instead of a password.
-const HIDDEN: &str = "*****";
-
-/// Returns `true` if the setting's value is a password or can be used as one.
-fn is_secret(name: &str) -> bool {
-    let name = name.trim().to_ascii_lowercase();
-    ["password", "superdigest", "metricstoken"].iter().any(|end| name.ends_with(end))
-}
 
 /// The text and the source of each setting in a configuration.
 ///

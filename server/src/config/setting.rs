@@ -4,6 +4,35 @@ use std::str::FromStr;
 
 use crate::error::ServerError;
 
+/// The placeholder that is shown instead of a password.
+pub(super) const HIDDEN: &str = "*****";
+
+/// Returns `true` if the value of the setting is a password or can be used as one, even if its name
+/// is misspelt.
+pub(super) fn is_secret(name: &str) -> bool {
+    let name = name.trim().to_ascii_lowercase();
+    let is_path = name.ends_with("path") || name.ends_with("file");
+    let has_part = ["pass", "pwd", "secret"].iter().any(|part| name.contains(part));
+    let resembles = |word: &&str| fewest_edits(word, &name) <= 2;
+    !is_path && (has_part || ["password", "superdigest", "metricstoken"].iter().any(resembles))
+}
+
+/// Returns the number of letters of `word` that must be added, removed or replaced before `text`
+/// contains it.
+fn fewest_edits(word: &str, text: &str) -> usize {
+    // The edits for the letters of `word` so far, for each position at which the match can end.
+    let mut edits = vec![0; text.len() + 1];
+    for letter in word.bytes() {
+        let mut next = vec![edits[0] + 1];
+        for (at, other) in text.bytes().enumerate() {
+            let replaced = edits[at] + usize::from(letter != other);
+            next.push(replaced.min(edits[at + 1] + 1).min(next[at] + 1));
+        }
+        edits = next;
+    }
+    edits.into_iter().min().unwrap_or(0)
+}
+
 /// A key and its value, together with their source.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setting<'a> {
@@ -27,7 +56,7 @@ impl<'a> Setting<'a> {
         ServerError::Setting {
             place: self.place.to_owned(),
             key: self.key.to_owned(),
-            value: self.value.to_owned(),
+            value: if is_secret(self.key) { HIDDEN } else { self.value }.to_owned(),
             reason: reason.to_owned(),
         }
     }
@@ -95,6 +124,44 @@ impl<'a> Setting<'a> {
             Some(size) if size <= limit => Ok(size),
             Some(_) => Err(self.invalid(&format!("must be at most {limit} bytes"))),
             None => Err(self.invalid("must be a number of bytes")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_secret;
+    use crate::config::Config;
+    use crate::config::reference::TOPICS;
+
+    #[test]
+    fn misspelt_secrets_are_never_shown() {
+        for key in [
+            "ssl.quorum.keystore.password",
+            "ssl.quorum.keyStore.x",
+            "ssl.keyStore.pasword",
+            "ssl.keyStore.apssword",
+            "ssl.trustStore.pwd",
+            "sslKeyStorePasword",
+            "DigestAuthenticationProvider.superDigets",
+            "pinfold.metricToken",
+        ] {
+            let shown = match Config::parse(&format!("{key}=hunter2"), "zoo.cfg") {
+                Ok(Config { origins, .. }) => {
+                    let properties = Vec::from_iter(origins.properties());
+                    format!("{origins} {properties:?} {}", origins.redacted_text())
+                }
+                Err(error) => error.to_string(),
+            };
+            assert!(shown.contains(key) && !shown.contains("hunter2"), "{shown}");
+        }
+    }
+
+    #[test]
+    fn only_the_secrets_among_the_known_settings_are_hidden() {
+        for key in TOPICS.iter().flat_map(|topic| topic.settings).flat_map(|entry| entry.keys) {
+            let ends = ["assword", "superDigest", "metricsToken"];
+            assert_eq!(is_secret(key), ends.iter().any(|end| key.ends_with(end)), "{key}");
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::setting::Setting;
+use crate::config::setting::{HIDDEN, Setting};
 use crate::error::ServerError;
 
 /// Whether clients must present a certificate (`ssl.clientAuth`).
@@ -134,7 +134,9 @@ impl PeerTls {
                 let Some(part) = name.strip_prefix(self.tls.prefix) else { return Ok(false) };
                 return match self.tls.set(&Setting { key: &format!("ssl.{part}"), ..*setting })? {
                     true => Ok(true),
-                    false => Err(setting.invalid("unknown TLS setting")),
+                    false => {
+                        Err(Setting { value: HIDDEN, ..*setting }.invalid("unknown TLS setting"))
+                    }
                 };
             }
         }
@@ -245,7 +247,9 @@ impl StoreFile {
             "location" => self.location = Some(PathBuf::from(value)).filter(|_| !value.is_empty()),
             "type" => self.kind = Some(value.to_owned()).filter(|_| !value.is_empty()),
             "password" => self.password = Some(value.to_owned()),
-            "passwordPath" => self.password_path = Some(PathBuf::from(value)),
+            "passwordPath" => {
+                self.password_path = Some(PathBuf::from(value)).filter(|_| !value.is_empty());
+            }
             _ => return false,
         }
         true

@@ -22,7 +22,12 @@ pub(crate) fn initial(config: &Config, address: IpAddr) -> Vec<Id> {
 }
 
 /// Returns the identities for a verified certificate with the given subject.
+///
+/// An empty subject has no identity, because all certificates without a subject would share it.
 pub(crate) fn certificate_ids(config: &Config, subject: String) -> Vec<Id> {
+    if subject.is_empty() {
+        return Vec::new();
+    }
     let is_super = config.tls.super_user.as_deref() == Some(&subject);
     let super_id = is_super.then(|| Id::new(SUPER_SCHEME, subject.clone()));
     super_id.into_iter().chain([Id::new("x509", subject)]).collect()

@@ -11,7 +11,8 @@ use std::str::Chars;
 ///
 /// # Errors
 ///
-/// Returns a description of the first syntax error, with its line number where possible.
+/// Returns a description of the first syntax error, with its line number where possible. A password
+/// in `section` that contains a `${...}` placeholder is an error too.
 pub(crate) fn users(text: &str, section: &str) -> Result<Option<BTreeMap<String, String>>, String> {
     let mut scanner = Scanner { characters: text.chars().peekable(), line: 1 };
     let mut found = None;
@@ -23,7 +24,29 @@ pub(crate) fn users(text: &str, section: &str) -> Result<Option<BTreeMap<String,
             found = Some(users);
         }
     }
-    Ok(found)
+    found.map(|users| users.into_iter().map(check_password).collect()).transpose()
+}
+
+/// The password of each user, with the number of its line.
+type Passwords = BTreeMap<String, (usize, String)>;
+
+/// Rejects a password that Java would expand, and warns about one that seems to be quoted wrongly.
+fn check_password(
+    (user, (line, password)): (String, (usize, String)),
+) -> Result<(String, String), String> {
+    if password.split_once("${").is_some_and(|(_, rest)| rest.contains('}')) {
+        return Err(format!(
+            "line {line}: the password of {user} contains a ${{...}} placeholder, which Pinfold \
+             does not expand; write the password into the file, for example with `envsubst`"
+        ));
+    }
+    if password.len() > 1 && password.starts_with('\'') && password.ends_with('\'') {
+        tracing::warn!(
+            "JAAS file, line {line}: the single quotes are part of the password of {user}; use \
+             double quotes around a password"
+        );
+    }
+    Ok((user, password))
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -39,7 +62,7 @@ struct Scanner<'a> {
 
 impl Scanner<'_> {
     /// Parses the modules of a section, including the closing brace and semicolon.
-    fn section(&mut self) -> Result<BTreeMap<String, String>, String> {
+    fn section(&mut self) -> Result<Passwords, String> {
         let mut users = BTreeMap::new();
         loop {
             match self.next()? {
@@ -55,7 +78,7 @@ impl Scanner<'_> {
     }
 
     /// Parses the flag, the options and the semicolon that follow a module's name.
-    fn options(&mut self, users: &mut BTreeMap<String, String>) -> Result<(), String> {
+    fn options(&mut self, users: &mut Passwords) -> Result<(), String> {
         let flags = ["required", "requisite", "sufficient", "optional"];
         match self.next()? {
             Some(Token::Word(flag)) if flags.contains(&flag.to_lowercase().as_str()) => {}
@@ -70,7 +93,7 @@ impl Scanner<'_> {
                     match self.next()? {
                         Some(Token::Word(value)) => {
                             if let Some(user) = key.strip_prefix("user_") {
-                                users.insert(user.to_owned(), value);
+                                users.insert(user.to_owned(), (self.line, value));
                             }
                         }
                         Some(token) => return self.unexpected(&token),
@@ -190,6 +213,18 @@ mod tests {
         assert!(users.iter().map(|(k, v)| (k.as_str(), v.as_str())).eq(expected));
         assert_eq!(super::users(FILE, "Client").unwrap().unwrap().len(), 0);
         assert_eq!(super::users(FILE, "Other").unwrap(), None);
+    }
+
+    #[test]
+    fn placeholder_is_rejected_only_in_the_requested_section() {
+        let text =
+            "Other { m required user_a=\"$a{}\"; };\nServer { m required user_b=\"${b}\"; };";
+        let error = users(text, "Server").unwrap_err();
+        assert!(
+            error.starts_with("line 2: the password of b") && !error.contains("{b}"),
+            "{error}"
+        );
+        assert_eq!(users(text, "Other").unwrap().unwrap()["a"], "$a{}");
     }
 
     #[test]

@@ -48,6 +48,13 @@ impl SaslUsers {
             tracing::warn!("JAAS file {}: {reason}; SASL is disabled", path.display());
             return Ok(None);
         };
+        if passwords.is_empty() {
+            tracing::warn!(
+                "JAAS file {}: section {section} has no user_NAME=\"PASSWORD\" option, so no client \
+                 can log in with SASL",
+                path.display()
+            );
+        }
         if let (Some(password), Some(known)) =
             (&settings.super_password, passwords.get_mut("super"))
         {

@@ -12,7 +12,7 @@ mod version1;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::{CertificateDer, Der, PrivateKeyDer, TrustAnchor};
-use tokio_rustls::rustls::server::{NoClientAuth, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::{NoClientAuth, NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{
     Error as RustlsError, InconsistentKeys, InvalidMessage, RootCertStore, ServerConfig,
@@ -31,7 +31,7 @@ use tokio_rustls::rustls::{
 };
 use tokio_rustls::server::TlsStream;
 
-use crate::config::{ClientAuth, StoreFile, Tls as Settings};
+use crate::config::{ClientAuth, StoreFile, Tls as Settings, text};
 use crate::error::ServerError;
 use crate::lock::lock;
 pub(crate) use connector::{connector, handshake};
@@ -223,7 +223,10 @@ fn config(settings: &Settings, identity: CertifiedKey) -> Result<Arc<ServerConfi
         .with_protocol_versions(&versions(settings))
         .map_err(|error| key_store_error(settings, &error))?
         .with_client_cert_verifier(verifier);
-    Ok(Arc::new(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))))
+    let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
+    // A resumed TLS session skips the check of the client's certificate, which may have expired.
+    (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    Ok(Arc::new(config))
 }
 
 /// Creates the error for a key store that is incompatible with the other TLS settings.
@@ -241,15 +244,35 @@ fn identity(settings: &Settings, provider: &CryptoProvider) -> Result<CertifiedK
     };
     let invalid = |reason: String| store_error(setting, location, reason);
     let read = read(setting, &settings.key_store, location)?;
-    let identity = keystore::identity(read.kind, &read.bytes, &read.password)
-        .map_err(|error| invalid(error.to_string()))?;
+    let identity = match keystore::identity(read.kind, &read.bytes, &read.password) {
+        Err(error) if error.is_missing_key() && read.kind == StoreKind::Pem => {
+            let path = separate_key(location);
+            let key = std::fs::read(&path).map_err(|cause| {
+                invalid(format!(
+                    "{error}, and {} cannot be read: {cause}; put the key there, or join the files \
+                     with `cat CERTIFICATE KEY > server.pem`",
+                    path.display()
+                ))
+            })?;
+            keystore::identity_of_parts(&read.bytes, &key, &read.password)
+                .map_err(|error| invalid(format!("{}: {error}", path.display())))?
+        }
+        identity => identity.map_err(|error| invalid(error.to_string()))?,
+    };
     let key = PrivateKeyDer::try_from(identity.key).map_err(|error| invalid(error.to_owned()))?;
     let chain = identity.chain.into_iter().map(CertificateDer::from).collect();
+    let key = provider.key_provider.load_private_key(key);
     let key =
-        provider.key_provider.load_private_key(key).map_err(|error| invalid(error.to_string()))?;
+        key.map_err(|error| invalid(format!("{error}; use an RSA, P-256, P-384 or Ed25519 key")))?;
     let identity = CertifiedKey::new(chain, key);
     check_key_matches(&identity).map_err(|error| invalid(error.to_string()))?;
     Ok(identity)
+}
+
+/// Returns the file with the private key of a PEM key store that has only certificates. For
+/// cert-manager's `tls.crt`, this is `tls.key`.
+fn separate_key(location: &Path) -> PathBuf {
+    location.with_extension("key")
 }
 
 /// Checks that the private key matches the certificate.
@@ -303,7 +326,8 @@ fn trusted(
     };
     let authorities = builder.build().map_err(|error| invalid(error.to_string()))?;
     let algorithms = provider.signature_verification_algorithms;
-    Ok(Arc::new(Verifier { authorities, trusted, algorithms }))
+    let issuers = verifier::issuers(&trusted);
+    Ok(Arc::new(Verifier { authorities, trusted, issuers, algorithms }))
 }
 
 /// Returns a placeholder CA with no name and no key, which cannot validate any certificate.
@@ -370,7 +394,7 @@ fn read(setting: &str, file: &StoreFile, location: &Path) -> Result<StoreContent
         .map_err(|error| store_error(setting, location, error.to_string()))?;
     let password = match &file.password_path {
         Some(path) => {
-            let text = std::fs::read_to_string(path)
+            let text = text::read(path)
                 .map_err(|error| store_error(setting, path, format!("passwordPath: {error}")))?;
             text.lines().next().unwrap_or("").to_owned()
         }

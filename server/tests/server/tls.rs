@@ -437,3 +437,54 @@ fn handshake_uses_the_configured_version_and_cipher_suite() {
     let suite = tls.conn.negotiated_cipher_suite().unwrap().suite();
     assert_eq!(suite, rustls::CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256);
 }
+
+#[test]
+fn server_names_its_issuers_and_resumes_no_tls_session() {
+    /// Presents one certificate, and records the issuers of each request for it.
+    #[derive(Debug)]
+    struct Recorder(Arc<CertifiedKey>, std::sync::Mutex<Vec<String>>);
+
+    impl rustls::client::ResolvesClientCert for Recorder {
+        fn resolve(
+            &self,
+            issuers: &[&[u8]],
+            _: &[rustls::SignatureScheme],
+        ) -> Option<Arc<CertifiedKey>> {
+            self.1.lock().unwrap().push(String::from_utf8_lossy(&issuers.concat()).into_owned());
+            Some(self.0.clone())
+        }
+
+        fn has_certs(&self) -> bool {
+            true
+        }
+    }
+
+    let fixture = Fixture::new();
+    let direct = Authority::new("direct issuer").issue("leaf");
+    write(fixture.path(), "trust.pem", &format!("{}{}", fixture.authority.pem, direct.certificate));
+    let server = fixture.serve(&[]);
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let chain = vec![CertificateDer::from_pem_slice(direct.certificate.as_bytes()).unwrap()];
+    let key = PrivateKeyDer::from_pem_slice(direct.key.as_bytes()).unwrap();
+    let identity = Arc::new(CertifiedKey::from_der(chain, key, &provider).unwrap());
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(fixture.authority.pem.as_bytes()).unwrap()).unwrap();
+    for version in rustls::ALL_VERSIONS {
+        let recorder = Arc::new(Recorder(identity.clone(), Vec::new().into()));
+        let builder = ClientConfig::builder_with_provider(provider.clone());
+        let builder = builder.with_protocol_versions(&[version]).unwrap();
+        let builder = builder.with_root_certificates(roots.clone());
+        let config = Arc::new(builder.with_client_cert_resolver(recorder.clone()));
+        for _ in 0..2 {
+            let session = ClientConnection::new(config.clone(), "localhost".try_into().unwrap());
+            let socket = TcpStream::connect(server.secure_address().unwrap()).unwrap();
+            let stream = StreamOwned::new(session.unwrap(), socket.try_clone().unwrap());
+            let connection = Connection::over(stream, socket, PATIENCE).unwrap();
+            Session::over(connection, &handshake(10_000)).unwrap();
+        }
+        let requests = recorder.1.lock().unwrap();
+        assert_eq!(requests.len(), 2, "each connection must present its certificate");
+        let names = ["CA", "direct issuer", "leaf"].map(|name| requests[0].contains(name));
+        assert_eq!(names, [true, true, false], "{version:?}");
+    }
+}

@@ -225,7 +225,7 @@ const AUTHENTICATION: &[SettingDoc] = settings! {
     /// Enables the `sasl`, `x509` or `ensemble` scheme. The value is the ZooKeeper class
     /// `SASLAuthenticationProvider`, `X509AuthenticationProvider` or
     /// `EnsembleAuthenticationProvider`, with or without its package. Custom classes are ignored
-    /// with a warning.
+    /// with a warning. A JAAS file also enables `sasl`, and a TLS port `x509`.
     "authProvider.<name>";
     /// Whether clients must authenticate with one of the `enforce.auth.schemes` before they send
     /// other requests.
@@ -247,7 +247,7 @@ const SASL: &[SettingDoc] = settings! {
     /// The section of the JAAS file to read.
     "sasl.serverconfig" = "Server";
     /// Whether clients must authenticate with SASL before they send other requests. Overrides the
-    /// `enforce.auth` settings, and requires an `authProvider.<name>` for SASL.
+    /// `enforce.auth` settings, and requires a JAAS file.
     "sessionRequireClientSASLAuth" = "false";
     /// Whether a client that fails SASL may continue unauthenticated. Has no effect if SASL is
     /// required.
@@ -264,7 +264,8 @@ const CLIENT_TLS: &[SettingDoc] = settings! {
     /// Whether the plaintext client port also accepts TLS.
     "client.portUnification" = "false";
     /// The path of the store that holds the server's private key and certificate chain. Required
-    /// for TLS.
+    /// for TLS. If a PEM store has no key, the key is read from the file with the same name and the
+    /// extension `.key`.
     "ssl.keyStore.location";
     /// The path of the store that holds the trusted certificates and CAs. Required to verify client
     /// certificates.

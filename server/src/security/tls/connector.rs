@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
@@ -38,12 +39,14 @@ pub(crate) fn connector(settings: &Settings) -> Result<Reloading<TlsConnector>, 
 fn build(settings: &Settings, identity: CertifiedKey) -> Result<TlsConnector, ServerError> {
     let provider = Arc::new(provider(settings)?);
     let verifier = PeerVerifier(trusted(settings, &provider)?);
-    let config = ClientConfig::builder_with_provider(provider)
+    let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&versions(settings))
         .map_err(|error| key_store_error(settings, &error))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
+    // A resumed TLS session skips the check of the peer's certificate, which may have expired.
+    config.resumption = Resumption::disabled();
     Ok(TlsConnector::from(Arc::new(config)))
 }
 

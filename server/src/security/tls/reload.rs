@@ -1,7 +1,8 @@
 //! Rebuilds a TLS configuration when its stores change, unless the new one would not work.
 
+use std::os::unix::fs::MetadataExt;
 use std::sync::Mutex;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant};
 
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::sign::CertifiedKey;
@@ -9,15 +10,19 @@ use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode;
 use x509_cert::time::Validity;
 
-use super::{Settings, identity, provider};
+use super::{Settings, identity, provider, separate_key};
 use crate::error::ServerError;
 use crate::lock::lock;
 
 /// Builds a configuration that presents the given certificate.
 type Build<T> = fn(&Settings, CertifiedKey) -> Result<T, ServerError>;
 
-/// The modification time and size of the key store and of the trust store.
-type Stamps = [Option<(SystemTime, u64)>; 2];
+/// The inode, size and status change time of each file of the stores. That time also changes with
+/// the owner and the permissions.
+type Stamps = [Option<(u64, u64, i64, i64)>; 5];
+
+/// The time after which a failed reload is repeated even if no file has changed.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A TLS configuration that follows its stores, if the settings enable reloading.
 #[derive(Debug)]
@@ -34,6 +39,8 @@ struct Versions<T> {
     waiting: Option<Loaded<T>>,
     /// The stamps of the stores when they were last read.
     stamps: Stamps,
+    /// When to repeat a reload that has failed.
+    retry_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -94,7 +101,7 @@ impl<T: Clone> Reloading<T> {
         if let Some(problem) = current.describe_invalid(settings, now()) {
             tracing::warn!("{problem}; TLS connections may fail");
         }
-        let versions = Mutex::new(Versions { current, waiting: None, stamps });
+        let versions = Mutex::new(Versions { current, waiting: None, stamps, retry_at: None });
         Ok(Reloading { settings: settings.clone(), build, versions })
     }
 
@@ -112,26 +119,46 @@ impl<T: Clone> Reloading<T> {
     }
 
     fn get_at(&self, now: Duration) -> T {
-        let (settings, mut versions) = (&self.settings, lock(&self.versions));
-        let Versions { current, waiting, stamps: known } = &mut *versions;
-        if let Some(stamps) = settings.reload.then(|| stamps(settings)).filter(|new| new != known) {
-            *known = stamps;
-            let loaded = Loaded::new(settings, self.build);
-            let error = match &loaded {
-                Ok(new) if new.may_replace(current, now) => None,
-                Ok(new) => new.describe_invalid(settings, now),
-                Err(error) => Some(error.to_string()),
-            };
-            if let Some(error) = error {
-                tracing::error!(%error, "cannot reload the TLS certificates; keeping the old ones");
-            }
-            *waiting = loaded.ok();
+        if self.settings.reload {
+            self.reload(now);
         }
+        let Versions { current, waiting, .. } = &mut *lock(&self.versions);
         if let Some(new) = waiting.take_if(|new| new.may_replace(current, now)) {
             tracing::info!("reloaded the TLS certificates");
             *current = new;
         }
         current.config.clone()
+    }
+
+    /// Loads the stores if they have changed, or if a retry is due. Logs each failed version once.
+    fn reload(&self, now: Duration) {
+        let stamps = stamps(&self.settings);
+        let is_changed = {
+            let mut versions = lock(&self.versions);
+            let is_changed = std::mem::replace(&mut versions.stamps, stamps) != stamps;
+            let is_due = versions.retry_at.take_if(|at| *at <= Instant::now()).is_some();
+            if !is_changed && !is_due {
+                return;
+            }
+            is_changed
+        };
+        let loaded = Loaded::new(&self.settings, self.build);
+        let mut versions = lock(&self.versions);
+        if versions.stamps != stamps {
+            // Another connection is loading a later version.
+            return;
+        }
+        let error = match &loaded {
+            Ok(new) if new.may_replace(&versions.current, now) => None,
+            Ok(new) => new.describe_invalid(&self.settings, now),
+            Err(error) => is_changed.then(|| error.to_string()),
+        };
+        versions.retry_at = loaded.is_err().then(|| Instant::now() + RETRY_DELAY);
+        versions.waiting = loaded.ok();
+        drop(versions);
+        if let Some(error) = error {
+            tracing::error!(%error, "cannot reload the TLS certificates; keeping the old ones");
+        }
     }
 }
 
@@ -141,9 +168,11 @@ fn now() -> Duration {
 }
 
 fn stamps(settings: &Settings) -> Stamps {
-    [&settings.key_store, &settings.trust_store].map(|store| {
-        let metadata = std::fs::metadata(store.location.as_ref()?).ok()?;
-        Some((metadata.modified().ok()?, metadata.len()))
+    let (keys, trust) = (&settings.key_store, &settings.trust_store);
+    let key = keys.location.as_deref().map(separate_key);
+    [&keys.location, &key, &keys.password_path, &trust.location, &trust.password_path].map(|path| {
+        let metadata = std::fs::metadata(path.as_ref()?).ok()?;
+        Some((metadata.ino(), metadata.len(), metadata.ctime(), metadata.ctime_nsec()))
     })
 }
 
@@ -171,5 +200,25 @@ mod tests {
         assert_eq!(reloading.get(), first, "the certificate has expired");
         assert_eq!(reloading.get_at(29 * YEAR), first, "the certificate is not valid yet");
         assert_ne!(reloading.get_at(31 * YEAR), first, "the certificate has become valid");
+    }
+
+    #[test]
+    fn separate_key_that_arrives_late_is_loaded() {
+        let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("CA"));
+        let [first, second] = ["first", "second"].map(|name| authority.issue(name));
+        let mut settings = Settings::default();
+        let location = write(dir.path(), "tls.crt", &first.certificate);
+        (settings.reload, settings.key_store.location) = (true, Some(location));
+        let open = || Reloading::open(&settings, |_, identity| Ok(identity.cert));
+        let error = open().unwrap_err().to_string();
+        assert!(error.contains("tls.key") && error.contains("`cat "), "{error}");
+        write(dir.path(), "tls.key", &first.key);
+        let reloading = open().unwrap();
+        let before = reloading.get();
+
+        write(dir.path(), "tls.crt", &second.certificate);
+        assert_eq!(reloading.get(), before, "the key does not match");
+        std::fs::rename(write(dir.path(), "new", &second.key), dir.path().join("tls.key")).unwrap();
+        assert_ne!(reloading.get(), before);
     }
 }

@@ -1,9 +1,12 @@
 //! Verifies client certificates against the trust store.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use pinfold_proto::internal::CertificateFacts;
+use pinfold_proto::keystore::is_authority;
 use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
 use tokio_rustls::rustls::crypto::WebPkiSupportedAlgorithms;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
@@ -38,7 +41,27 @@ pub(super) async fn with_rejected_subject<T>(
 pub(super) struct Verifier {
     pub(super) authorities: Arc<dyn ClientCertVerifier>,
     pub(super) trusted: Vec<CertificateDer<'static>>,
+    pub(super) issuers: Vec<DistinguishedName>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// Returns the issuers of the certificates that `trusted` admits, by which a client chooses among
+/// its certificates. The list is empty if it would be too long, which lets a client offer any.
+pub(super) fn issuers(trusted: &[CertificateDer<'_>]) -> Vec<DistinguishedName> {
+    /// Java rejects a handshake message of more than 32 KiB.
+    const MAX_BYTES: usize = 30_000;
+    let mut names = BTreeSet::new();
+    for certificate in trusted {
+        let Some(facts) = CertificateFacts::read(certificate) else { continue };
+        let is_authority = is_authority(certificate);
+        names.extend(is_authority.then_some(facts.subject));
+        // A version 1 certificate does not show whether it belongs to an authority or a client.
+        names.extend((!is_authority || facts.is_version_1).then_some(facts.issuer));
+    }
+    if names.iter().map(|name| 2 + name.len()).sum::<usize>() > MAX_BYTES {
+        names.clear();
+    }
+    names.into_iter().map(DistinguishedName::from).collect()
 }
 
 impl Verifier {
@@ -78,10 +101,7 @@ impl ClientCertVerifier for Verifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // Send an empty list of acceptable CAs, which lets a Java client offer any certificate.
-        // With a non-empty list, a Java client would only offer a self-signed certificate if the
-        // list contained that certificate.
-        &[]
+        &self.issuers
     }
 
     fn verify_client_cert(

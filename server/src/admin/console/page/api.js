@@ -21,10 +21,12 @@ export const currentUser = () => user;
  * Rejects unless the server recognizes the identity.
  */
 export async function logIn(credentials) {
-  if (credentials !== null && !/^[ -~]*:[ -~]*$/.test(credentials)) {
-    throw new Error("Enter the user and the password as USER:PASSWORD, in ASCII characters.");
+  if (credentials !== null && !/^\P{Cc}*:\P{Cc}*$/u.test(credentials)) {
+    throw new Error("Enter the user and the password as USER:PASSWORD.");
   }
-  const headers = { Authorization: credentials === null ? "x509" : `digest ${credentials}` };
+  // A header holds one byte for each character, so the credentials are encoded as UTF-8 first.
+  const encoded = String.fromCharCode(...new TextEncoder().encode(credentials ?? ""));
+  const headers = { Authorization: credentials === null ? "x509" : `digest ${encoded}` };
   const identity = await request("identity", { headers }).catch((error) => {
     if (error.status !== 401 && error.status !== 403) {
       throw error;
