@@ -10,6 +10,7 @@ mod entries;
 mod image;
 mod log;
 mod output;
+mod permissions;
 mod ranges;
 mod restore;
 mod snapshot;

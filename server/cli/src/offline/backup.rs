@@ -15,6 +15,7 @@ use super::backup_metrics::{MetricsFile, record_failure};
 use super::completeness::{check_log, has_running_server, is_data_directory};
 use super::log::inspect;
 use super::output::{OfflineError, Output, error_at, other_error, warn};
+use super::permissions::restrict_umask;
 use super::ranges::{all_ranges, select};
 use super::target::{IDENTITY_FILE, copy_id, reject_inside_data, resolve};
 use super::times::time_at;
@@ -46,7 +47,8 @@ pub(crate) struct Backup {
     /// --list or --verify, names the backup.
     #[arg(value_name = "DIR")]
     pub(super) directory: PathBuf,
-    /// Names the folder that receives the backup. An existing backup there is extended.
+    /// Names the folder that receives the backup. An existing backup there is extended. Users who
+    /// cannot read DIR cannot read a new backup either.
     #[arg(value_name = "FOLDER", required_unless_present_any = ["list", "verify"])]
     pub(super) destination: Option<PathBuf>,
     /// Prints the ranges of records that the backup holds, without checking its files.
@@ -88,6 +90,7 @@ impl fmt::Display for BackupSummary {
 
 /// Runs the backup into `folder`, and records a failure in the metrics.
 pub(super) fn backup(out: &mut Output, args: &Backup, folder: &Path) -> Result<bool, OfflineError> {
+    restrict_umask(&args.directory, folder);
     extend(out, args, folder).inspect_err(|_| {
         args.metrics_file.iter().for_each(|path| record_failure(folder, path));
     })

@@ -6,7 +6,7 @@ mod live_clients;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::{MetadataExt, chown, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -474,4 +474,17 @@ fn source_that_is_behind_does_not_count_as_a_success() {
     let behind = scratch.json("backup old backup --metrics-file backup.prom");
     assert_eq!(behind["outcome"], "source_behind");
     assert_eq!(scratch.path("backup.prom").metadata().unwrap().ino(), written);
+}
+
+#[test]
+fn new_backup_is_no_more_readable_than_its_source() {
+    let scratch = Scratch::populated();
+    fs::set_permissions(scratch.path("data"), fs::Permissions::from_mode(0o700)).unwrap();
+    fs::create_dir(scratch.path("prepared")).unwrap();
+    for (source, folder) in [("data", "new"), ("data", "prepared"), ("new", "copy")] {
+        scratch.json(&format!("backup {source} {folder}"));
+        for path in tree(&scratch.path(folder)).keys() {
+            assert_eq!(path.metadata().unwrap().mode() & 0o077, 0, "{path:?}");
+        }
+    }
 }
