@@ -12,6 +12,7 @@ mod job;
 mod judge;
 mod ledger;
 mod operator;
+mod rotation;
 mod worker;
 
 use crate::cluster::{Cluster, Config};
@@ -52,6 +53,9 @@ pub struct Args {
     /// Submit jobs and inject faults for this many seconds in each seed
     #[arg(long, default_value_t = 25)]
     seconds: u64,
+    /// Instead of the seeds, replace all certificates and authorities and restart the servers
+    #[arg(long, conflicts_with_all = ["seeds", "seconds"])]
+    rotate_certificates: bool,
     /// Keep the ledgers, data and logs in this new directory [default: a temporary directory]
     #[arg(long)]
     folder: Option<PathBuf>,
@@ -64,6 +68,10 @@ pub fn run(args: &Args) -> Result<()> {
     let programs: Vec<Program> =
         LANGUAGES.into_iter().map(languages::fleet).collect::<Result<_>>()?;
     let (pinfold, seconds) = (args.server.program()?, args.seconds);
+    if args.rotate_certificates {
+        let rotate = async |dir: &Path| rotation::run(&pinfold, &programs, dir).await;
+        return xtask::scenario::run(args.folder.as_deref(), rotate);
+    }
     let mut failures = Vec::new();
     for seed in args.seeds.clone() {
         let (name, started) = (format!("seed-{seed}"), Instant::now());

@@ -26,6 +26,11 @@ impl NewJob {
         NewJob::new(options, &[], [0, 0, 0])
     }
 
+    /// Returns a job that succeeds after two ticks, on a worker that has the ability `language`.
+    pub(super) fn brief(language: &str) -> NewJob {
+        NewJob::new(TaskOptions::new().name("shared").needs([language]), &[], [2, 0, 0])
+    }
+
     /// Draws a job. `schedule` names the schedule with `skip_overlap` that submits it, if any.
     pub(super) fn draw(random: &mut Rng, schedule: Option<&str>) -> NewJob {
         let mut options = TaskOptions::new()

@@ -30,6 +30,23 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum time that a fault waits for a handler that is worth hitting.
 const AIM_TIMEOUT: Duration = Duration::from_secs(6);
 
+/// Returns the command that runs `program` in `dir` as the worker `name`.
+pub(super) fn work_command(pinfold: &Path, program: &Program, dir: &Path, name: &str) -> Command {
+    let Program { language, command: program } = program;
+    let mut command = Command::new(pinfold);
+    command.arg("work").current_dir(dir).env("FLEET_WORKER", name).process_group(0);
+    match *language {
+        "python" => command
+            .args(["fleet:app", "--python", &program[0]])
+            .env("PYTHONPATH", Path::new(&program[1]).with_file_name("")),
+        "node" => command.arg(&program[1]).env("NODE_PATH", node::modules()),
+        _ => command.args(["--exec", &program[0]]),
+    };
+    command.args(["--id", name, "--able", language]);
+    command.args(["--processes=2", "--grace=1s", "--cancel-grace=1s", "--import-timeout=90s"]);
+    command
+}
+
 /// One `pinfold work` process. Dropping it kills the process and its children.
 struct Supervisor {
     name: String,
@@ -94,20 +111,10 @@ impl<'a> Worker<'a> {
 
     fn start_supervisor(&mut self) -> Result<()> {
         self.starts += 1;
-        let Program { language, command: program } = self.program;
-        let name = format!("{language}-{}", self.starts);
-        let mut command = Command::new(&self.pinfold);
-        command.arg("work").current_dir(self.dir).env("FLEET_WORKER", &name).process_group(0);
-        match *language {
-            "python" => command
-                .args(["fleet:app", "--python", &program[0]])
-                .env("PYTHONPATH", Path::new(&program[1]).with_file_name("")),
-            "node" => command.arg(&program[1]).env("NODE_PATH", node::modules()),
-            _ => command.args(["--exec", &program[0]]),
-        };
+        let name = format!("{}-{}", self.program.language, self.starts);
+        let mut command = work_command(&self.pinfold, self.program, self.dir, &name);
         let hosts: Vec<&str> = self.links.iter().map(Relay::address).collect();
-        command.args(["--hosts", &hosts.join(","), "--id", &name, "--able", language]);
-        command.args(["--processes=2", "--grace=1s", "--cancel-grace=1s", "--import-timeout=90s"]);
+        command.args(["--hosts", &hosts.join(",")]);
         // The longer session outlasts a time limit and the master's margin on top of it.
         let seconds = [3, 3, 8][self.random.usize(..3)];
         let concurrency = [1, 4, 8, 8][self.random.usize(..4)];

@@ -112,6 +112,8 @@ const CROSS_LANGUAGE_LANE: &[Part] = &[
     Part::new("fleet", "Run jobs in Python, Node and C while workers and servers fail")
         .runs("chaos fleet")
         .options("--seeds 0..2 --seconds 20", "--seeds 0..20"),
+    Part::new("certificates", "Run jobs while all certificates and authorities are replaced")
+        .runs("chaos fleet --rotate-certificates"),
     Part::new("bench", "Check that every benchmark produces a result").runs("bench --quick"),
 ];
 
