@@ -405,7 +405,7 @@ impl Dispatcher {
             self.graph.on_event(node, event.kind, Instant::now());
         }
         if let (Some(QueueNode::Task(_)), Some(hidden)) = (&node, &mut self.hidden) {
-            hidden.on_event(event.kind);
+            hidden.on_event(&event);
         }
         match (node, event.kind) {
             // A watch has overflowed, so events are missing.

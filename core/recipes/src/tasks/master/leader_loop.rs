@@ -318,7 +318,7 @@ impl LeaderLoop<'_> {
         let Some(node) = self.layout.parse_path(&event.path) else { return };
         expiries.receipts.on_event(&node, event.kind);
         match &node {
-            QueueNode::Task(_) => hidden.on_event(event.kind),
+            QueueNode::Task(_) => hidden.on_event(event),
             QueueNode::Result(task) => expiries.results.on_event(task, event.kind),
             QueueNode::Dead(task) => {
                 expiries.dead.on_event(task, event.kind);

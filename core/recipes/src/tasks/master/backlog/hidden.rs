@@ -5,11 +5,12 @@
 //! than the events account for, the tasks are listed again. The backlog then retries its read of
 //! each hidden task until the ACL allows it.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use pinfold_client::{Client, Error, EventKind, Stat};
+use pinfold_client::{Client, Error, EventKind, Stat, WatchEvent};
 use tokio::time::sleep;
 
 use super::{Backlog, Source};
@@ -19,6 +20,8 @@ use crate::tasks::record::compact::CompactId;
 
 /// The time between two reads of the `cversion`.
 const INTERVAL: Duration = Duration::from_secs(10);
+/// The number of events whose zxid is kept, so that a stat can be compared with the earlier ones.
+const MAX_RECENT: usize = 1_024;
 
 /// Compares the changes to `tasks` with the events that a watch has reported.
 pub(crate) struct HiddenTasks {
@@ -26,6 +29,8 @@ pub(crate) struct HiddenTasks {
     parent: String,
     /// The `cversion` that the listings and the events account for.
     expected: i32,
+    /// The zxids of the latest events that `expected` includes, oldest first.
+    recent: VecDeque<i64>,
     request: BoxFuture<'static, Finding>,
 }
 
@@ -42,14 +47,25 @@ impl HiddenTasks {
         let (client, parent) = (client.clone(), layout.tasks());
         let expected = client.exists(&parent).await?.unwrap_or_default().cversion;
         let request = read_stat(&client, &parent);
-        Ok(HiddenTasks { client, parent, expected, request })
+        Ok(HiddenTasks { client, parent, expected, recent: VecDeque::new(), request })
     }
 
     /// Counts the event of a waiting task.
-    pub(crate) fn on_event(&mut self, kind: EventKind) {
-        if matches!(kind, EventKind::Created | EventKind::Deleted) {
+    pub(crate) fn on_event(&mut self, event: &WatchEvent) {
+        if matches!(event.kind, EventKind::Created | EventKind::Deleted) {
             self.expected = self.expected.wrapping_add(1);
+            if self.recent.len() == MAX_RECENT {
+                self.recent.pop_front();
+            }
+            self.recent.push_back(event.zxid);
         }
+    }
+
+    /// Returns the number of changes in `stat` for which no event has arrived. The result is too
+    /// low if a later event has no zxid, which can delay a listing but never causes one.
+    fn count_missed(&self, stat: &Stat) -> i32 {
+        let later = self.recent.iter().rev().take_while(|zxid| **zxid > stat.pzxid).count();
+        stat.cversion.wrapping_sub(self.expected).wrapping_add(later as i32)
     }
 
     /// Waits for a reply, which the caller must pass to [`HiddenTasks::apply`] after it has handled
@@ -61,8 +77,7 @@ impl HiddenTasks {
     /// Adds the tasks that `backlog` lacks, and prepares the next request.
     pub(crate) fn apply(&mut self, finding: Finding, backlog: &mut Backlog) {
         let listing = match finding {
-            // Events that are newer than the stat can delay a listing, but never cause one.
-            Finding::Stat(Some(stat)) => match stat.cversion.wrapping_sub(self.expected) {
+            Finding::Stat(Some(stat)) => match self.count_missed(&stat) {
                 missed @ 1.. => {
                     Some((missed, Box::new(Listing::ascending(self.parent.clone(), FULL_PAGE))))
                 }
