@@ -396,7 +396,7 @@ fn read(setting: &str, file: &StoreFile, location: &Path) -> Result<StoreContent
         Some(path) => {
             let text = text::read(path)
                 .map_err(|error| store_error(setting, path, format!("passwordPath: {error}")))?;
-            text.lines().next().unwrap_or("").to_owned()
+            text.split(['\r', '\n']).next().unwrap_or("").to_owned()
         }
         None => file.password.clone().unwrap_or_default(),
     };
