@@ -50,8 +50,8 @@ impl SaslUsers {
         };
         if passwords.is_empty() {
             tracing::warn!(
-                "JAAS file {}: section {section} has no user_NAME=\"PASSWORD\" option, so no client \
-                 can log in with SASL",
+                "JAAS file {}: section {section} has no user_NAME=\"PASSWORD\" option, so no \
+                 client can log in with SASL",
                 path.display()
             );
         }

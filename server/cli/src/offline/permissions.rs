@@ -11,8 +11,8 @@ use super::target::{IDENTITY_FILE, resolve};
 /// The mode bit with which a directory passes its group on to new files.
 const SET_GROUP_ID: u32 = 0o2000;
 
-/// Extends the umask of the process, so that users who cannot read `source` cannot read a new backup
-/// in `folder`. An existing backup keeps the permissions that the operator has given it.
+/// Extends the umask of the process, so that users who cannot read `source` cannot read a new
+/// backup in `folder`. An existing backup keeps the permissions that the operator has given it.
 pub(super) fn restrict_umask(source: &Path, folder: &Path) {
     let model = if folder.join(IDENTITY_FILE).exists() { folder } else { source };
     let parent = resolve(folder).metadata().ok().filter(|it| it.mode() & SET_GROUP_ID != 0);
