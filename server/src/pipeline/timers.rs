@@ -113,11 +113,10 @@ impl Pipeline {
             self.shared.data_limit.record(&self.shared.state());
             self.shared.data_limit.warn_if_near(self.shared.clock.at_ms(now));
         }
-        if let Some((_, term)) = self.timers.campaign.take_if(|(at, _)| now >= *at) {
-            let status = self.consensus.status();
-            if status.term == term && status.leader.is_none() {
-                self.consensus.campaign()?;
-            }
+        if let Some((_, term)) = self.timers.campaign.take_if(|(at, _)| now >= *at)
+            && term == self.consensus.status().term
+        {
+            self.consensus.campaign()?;
         }
         if now >= self.timers.sessions {
             self.timers.sessions = now + self.timers.interval;
