@@ -89,8 +89,8 @@ pub trait World: fmt::Debug + Send + Sync {
     /// Runs a slow job in the background.
     fn run(&self, work: Box<dyn FnOnce() + Send>);
 
-    /// Called with `true` before the pipeline runs, and with `false` when it yields. Disk operations
-    /// in between block the pipeline.
+    /// Called with `true` before the pipeline runs, and with `false` when it yields. Disk
+    /// operations in between block the pipeline.
     #[doc(hidden)]
     fn pipeline_runs(&self, _is_running: bool) {}
 

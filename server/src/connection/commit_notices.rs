@@ -1,8 +1,8 @@
 //! Holds back requests on a follower while it applies a commit that the leader has announced.
 //!
 //! A client that has written through the leader may read from a follower next. The leader's notice
-//! arrives there first, but it must pass through the pipeline, which may still be syncing the entry.
-//! No guarantee depends on this wait, so it is short, and a busy leader sends no such notices.
+//! arrives there first, but it must pass through the pipeline, which may still be syncing the
+//! entry. No guarantee depends on this wait, so it is short. A busy leader sends no such notices.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
