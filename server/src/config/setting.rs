@@ -12,7 +12,7 @@ pub(super) const HIDDEN: &str = "*****";
 pub(super) fn is_secret(name: &str) -> bool {
     let name = name.trim().to_ascii_lowercase();
     let is_path = name.ends_with("path") || name.ends_with("file");
-    let has_part = ["pass", "pwd", "secret"].iter().any(|part| name.contains(part));
+    let has_part = ["pass", "pw", "secret", "jaas"].iter().any(|part| name.contains(part));
     let resembles = |word: &&str| fewest_edits(word, &name) <= 2;
     !is_path && (has_part || ["password", "superdigest", "metricstoken"].iter().any(resembles))
 }
@@ -141,7 +141,8 @@ mod tests {
             "ssl.quorum.keyStore.x",
             "ssl.keyStore.pasword",
             "ssl.keyStore.apssword",
-            "ssl.trustStore.pwd",
+            "ssl.trustStore.pw",
+            "sasl.jaas.config",
             "sslKeyStorePasword",
             "DigestAuthenticationProvider.superDigets",
             "pinfold.metricToken",

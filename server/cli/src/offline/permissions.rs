@@ -18,9 +18,13 @@ pub(super) fn restrict_umask(source: &Path, folder: &Path) {
     let parent = resolve(folder).metadata().ok().filter(|it| it.mode() & SET_GROUP_ID != 0);
     let group = parent.map_or(getegid().as_raw(), |parent| parent.gid());
     let needs = [(".", 0o1), (IDENTITY_FILE, 0o4), ("log", 0o5), ("snapshots", 0o5)];
+    let needs = needs.map(|(name, needed)| (model.join(name), needed));
+    // A private ancestor protects the source too.
+    let resolved = resolve(source);
+    let ancestors = resolved.ancestors().skip(1).filter(|_| model == source);
     let mut mask = Mode::empty();
-    for (name, needed) in needs {
-        let Ok(metadata) = model.join(name).metadata() else { continue };
+    for (path, needed) in needs.into_iter().chain(ancestors.map(|path| (path.to_owned(), 0o1))) {
+        let Ok(metadata) = path.metadata() else { continue };
         let may_others_read = metadata.mode() & needed == needed;
         let may_group_read = match metadata.gid() == group {
             true => (metadata.mode() >> 3) & needed == needed,

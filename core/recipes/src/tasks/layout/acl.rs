@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared, WeakShared};
-use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth};
+use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth, ThrottledOp};
 use pinfold_client::internal::{InheritedAcl, has_default_acl};
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome, Perms};
 use tokio::time::Instant;
@@ -144,7 +144,9 @@ impl Layout {
 
     async fn read_acl(&self, client: &Client) -> Result<(), Error> {
         let (model, found) = self.find_acl(client).await?;
-        let known = self.state().checked.clone().filter(|(checked, _)| *checked == found);
+        // A hidden ACL may have changed, so that the client can now create znodes.
+        let known = self.state().checked.clone();
+        let known = known.filter(|it| it.0 == found && *it != (Found::Hidden, Verdict::Default));
         let verdict = match &known {
             Some((_, verdict)) => Some(*verdict),
             None => self.check(client, &model, &found).await?,
@@ -213,6 +215,7 @@ async fn read(client: &Client, path: &str) -> Result<Found, Error> {
     match copyable_acl(client, path).await {
         Ok(acl) => Ok(acl.map_or(Found::Hidden, Found::Acl)),
         Err(error) if error.is(NoAuth) => Ok(Found::Hidden),
+        Err(error) if error.is(ThrottledOp) => Err(error),
         // The caller's own request reports an invalid path.
         Err(error) if classify(&error) == ErrorClass::Rejected => Ok(Found::Missing),
         Err(error) => Err(error),

@@ -488,3 +488,12 @@ fn new_backup_is_no_more_readable_than_its_source() {
         }
     }
 }
+
+#[test]
+fn backup_of_a_source_in_a_private_directory_is_private() {
+    let scratch = Scratch::populated();
+    fs::set_permissions(scratch.path("data"), fs::Permissions::from_mode(0o755)).unwrap();
+    fs::set_permissions(scratch.path("."), fs::Permissions::from_mode(0o700)).unwrap();
+    scratch.json("backup data new");
+    assert_eq!(scratch.path("new").metadata().unwrap().mode() & 0o077, 0);
+}

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error, EventKind, Stat, WatchEvent};
 use tokio::time::sleep;
 
@@ -108,7 +109,15 @@ fn read_stat(client: &Client, parent: &str) -> BoxFuture<'static, Finding> {
     let (client, parent) = (client.clone(), parent.to_owned());
     Box::pin(async move {
         sleep(INTERVAL).await;
-        Finding::Stat(client.exists(&parent).await.ok().flatten())
+        let stat = client.exists(&parent).await;
+        if stat.as_ref().is_err_and(|error| error.is(NoAuth)) {
+            tracing::warn!(
+                path = parent,
+                "this process may no longer read the queue, so it starts no job; restore its \
+                 access, or stop it so that another one takes over"
+            );
+        }
+        Finding::Stat(stat.ok().flatten())
     })
 }
 
