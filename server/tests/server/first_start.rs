@@ -88,6 +88,8 @@ fn editing_the_configuration_grows_and_shrinks_the_ensemble() {
         ensemble.connect(0).set("/kept", &format!("with {index}"));
     }
     wait_for_members(&mut ensemble.connect(0), &[1, 2, 3]);
+    // An empty server is part of no majority until it has caught up.
+    sync(&mut ensemble.connect(2));
     ensemble.stop(0);
     let mut client = ensemble.connect(1);
     client.create("/without", "first is down");
