@@ -224,7 +224,10 @@ impl Pipeline {
                     responses::finish(submission, &self.shared, None);
                 }
             }
-            Message::Peer { from, frame } => self.handle_frame(from, frame)?,
+            Message::Peer { from, frame } => {
+                self.renewals.record_frame(from);
+                self.handle_frame(from, frame)?;
+            }
             Message::SnapshotSent { to, delivered } => {
                 self.consensus.report_snapshot(to, delivered)
             }

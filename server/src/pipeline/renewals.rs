@@ -6,10 +6,10 @@
 //! been applied up to that index. A follower whose writes do not reach the leader stops renewing,
 //! so that its clients move to a server that can write.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use pinfold_replication::NodeId;
+use pinfold_replication::{Consensus, NodeId};
 
 use crate::connection::LEASE;
 use crate::environment::Fault;
@@ -19,6 +19,10 @@ use crate::pipeline::propose::Route;
 /// The time between two renewals.
 pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The number of renewal intervals without a frame after which a peer counts as unreachable. A
+/// healthy peer sends nothing while it waits for up to four syncs, each of which may take a second.
+const SILENT_INTERVALS: u64 = 10;
+
 /// The renewals in progress, and the progress of this server's writes.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
@@ -26,6 +30,11 @@ pub(super) struct Renewals {
     pending: VecDeque<Renewal>,
     /// The oldest forwarded entry that has not been applied yet.
     oldest: Option<Forwarded>,
+    /// The number of renewal intervals so far. It does not advance while the pipeline is blocked,
+    /// so that this server's own stall does not count as the silence of its peers.
+    intervals: u64,
+    /// The value of `intervals` at the latest frame from each peer.
+    heard: BTreeMap<NodeId, u64>,
 }
 
 #[derive(Debug)]
@@ -48,6 +57,19 @@ struct Renewal {
 }
 
 impl Renewals {
+    pub(super) fn count_interval(&mut self) {
+        self.intervals += 1;
+    }
+
+    pub(super) fn record_frame(&mut self, from: NodeId) {
+        self.heard.insert(from, self.intervals);
+    }
+
+    /// Returns `true` if `peer` has stopped sending. A partition need not close the connections.
+    fn is_silent(&self, peer: NodeId) -> bool {
+        self.intervals - self.heard.get(&peer).unwrap_or(&0) >= SILENT_INTERVALS
+    }
+
     /// Records the index that the leader has returned for the request with this number.
     pub(super) fn confirm(&mut self, number: u64, index: u64) {
         if let Some(renewal) = self.pending.iter_mut().find(|renewal| renewal.number == number) {
@@ -150,7 +172,9 @@ impl Pipeline {
             connections.iter().filter(|it| it.session().is_none()).for_each(|it| it.kill());
         }
         let voters = &self.log.membership().voters;
-        let closes_all = 2 * voters.iter().filter(|id| self.reaches(**id)).count() <= voters.len()
+        let is_available =
+            |id| id == self.consensus.id() || self.reaches(id) && !self.renewals.is_silent(id);
+        let closes_all = 2 * voters.iter().filter(|id| is_available(**id)).count() <= voters.len()
             || self.renewals.is_stuck()
             || shared.environment.is_planted(Fault::EarlyDisconnect);
         self.sessions.disconnect(shared.clock.now_ms(), |connection| {

@@ -124,6 +124,7 @@ impl Pipeline {
         }
         if self.timers.renewal.is_some_and(|at| now >= at) {
             self.timers.renewal = Some(now + RENEWAL_INTERVAL);
+            self.renewals.count_interval();
             self.begin_renewal();
             self.transport.keep_alive();
         }

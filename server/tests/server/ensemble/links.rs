@@ -88,6 +88,23 @@ fn connection_waits_for_a_lapsed_lease_as_long_as_its_session_allows() {
 }
 
 #[test]
+fn partitioned_follower_disconnects_all_clients_although_its_links_stay_open() {
+    let relayed = Relayed::start();
+    let connect = |at, timeout_ms| relayed.ensemble.open(at, &handshake(timeout_ms));
+    let mut patient = connect(relayed.follower, 60_000);
+    // This session expires before the patient client has waited for half of its own timeout.
+    let mut holder = connect(relayed.follower, 25_000);
+    let path = holder.create_mode("/lock", 1);
+    for ((from, to), relay) in &relayed.links {
+        if [*from, *to].contains(&relayed.follower) {
+            relay.silence();
+        }
+    }
+    assert!(patient.reply().is_none());
+    assert_eq!(connect(relayed.leader, 60_000).exists(&path, false), ErrorCode::Ok);
+}
+
+#[test]
 fn write_that_takes_longer_than_an_election_timeout_commits_in_its_term() {
     let relayed = Relayed::start();
     let mut client = relayed.ensemble.open(relayed.leader, &handshake(60_000));
