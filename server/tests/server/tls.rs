@@ -297,8 +297,10 @@ fn unified_port_accepts_tls_and_plaintext() {
 
 /// Waits until the server has counted two failed handshakes. The counter is only updated after the
 /// connection is closed.
-fn wait_for_two_failed_handshakes(server: &Server) {
-    while metric(server, "zk_unsuccessful_handshake") != "2" {
+fn wait_for_failed_handshakes(server: &Server, count: &str) {
+    while metric(server, "zk_unsuccessful_handshake") != count
+        || metric(server, "zk_outstanding_tls_handshake") != "0"
+    {
         std::thread::yield_now();
     }
 }
@@ -311,8 +313,10 @@ fn tls_and_plaintext_ports_reject_the_other_protocol() {
     let mut body = BytesMut::new();
     handshake(10_000).encode(&mut body);
     assert!(is_disconnected(secure, &frame::frame(&body)));
+    // The server closes the socket before it releases the handshake's slot.
+    wait_for_failed_handshakes(&server, "1");
     assert!(is_disconnected(secure, b"ruok1"));
-    wait_for_two_failed_handshakes(&server);
+    wait_for_failed_handshakes(&server, "2");
     let client_hello = [0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0];
     assert!(is_disconnected(&server.address(), &client_hello));
     // The limit is one concurrent handshake. This connection succeeds because the failed handshakes
@@ -326,7 +330,7 @@ fn stalled_handshakes_time_out() {
     let server = fixture.serve(&[("ssl.handshakeDetectionTimeoutMillis", "50")]);
     assert!(is_disconnected(server.secure_address().unwrap(), &[]));
     assert!(is_disconnected(server.secure_address().unwrap(), &[0x16, 3, 1]));
-    wait_for_two_failed_handshakes(&server);
+    wait_for_failed_handshakes(&server, "2");
 }
 
 #[test]
