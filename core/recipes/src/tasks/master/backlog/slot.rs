@@ -110,7 +110,8 @@ impl Metadata {
         Metadata {
             profile,
             queued,
-            since: due.filter(|_| !has_waited).unwrap_or_else(|| ago(ready.waited)),
+            // A task that a worker has given back keeps its claim to a promotion.
+            since: due.filter(|_| ready.waited.is_zero()).unwrap_or_else(|| ago(ready.waited)),
             expires: if limit.is_zero() { Moment::NEVER } else { due_since.plus(limit) },
             generation,
             version: ready.version,
