@@ -124,8 +124,8 @@
  * Threads. Every function may be called from any thread, including in exit handlers and static
  * destructors. Callbacks and handlers have the default stack size of a pthread, and at least 2 MiB.
  * The library's threads block signals, so signal handlers run on the application's threads. A
- * process spawned from a callback or a handler inherits the blocked signals. Unblock them with
- * sigprocmask between fork and exec.
+ * process spawned from a callback inherits the blocked signals. Unblock them with sigprocmask
+ * between fork and exec. An App's handler has the signal mask of its worker's caller instead.
  */
 
 #ifndef PINFOLD_H
@@ -1123,7 +1123,7 @@ typedef struct pinfold_submit_options_t {
     int32_t reserved_after_max_waiting;
     /**
      * The age at which the master deletes this task's result, in milliseconds. 0 uses the
-     * master's `keep_results_ms`.
+     * master's `keep_results_ms`, and -1 keeps the result forever.
      */
     int64_t keep_result_ms;
     /** The largest fraction by which each retry delay is shortened at random, from 0 to 1. */
@@ -1205,6 +1205,11 @@ typedef struct pinfold_app_options_t {
     int32_t leave_signals;
     /** Reserved for a future option. Must be 0. */
     int32_t reserved;
+    /**
+     * How long running handlers may continue when the worker stops, in milliseconds. 0 means 8
+     * seconds, and a negative value no limit.
+     */
+    int64_t grace_ms;
 } pinfold_app_options_t;
 
 /**
@@ -1344,10 +1349,11 @@ pinfold_status_t pinfold_app_task(pinfold_app_t *app,
  * SIGINT, or until `pinfold_app_stop` is called. The signals get their previous actions back.
  *
  * The worker has a session and a master candidate of its own, and waits for as long as no server
- * responds. When it stops, running handlers have 8 seconds to finish. They are then cancelled, and
- * each unfinished job returns to the queue without using an attempt once its handler has returned.
- * This call returns after all handlers have, however long that takes, and after their threads have
- * exited. Handlers run with the signal mask of the calling thread.
+ * responds. When it stops, running handlers may continue for `grace_ms` or until a second signal.
+ * They are then cancelled, and each unfinished job returns to the queue without using an attempt
+ * once its handler has returned. This call returns after all handlers have, however long that
+ * takes, and after their threads have exited. Handlers run with the signal mask of the calling
+ * thread.
  *
  * If `pinfold work --exec` has started the program, the jobs come from that supervisor instead,
  * and the call returns when the supervisor stops the process. The supervisor then handles the
@@ -1388,6 +1394,28 @@ pinfold_status_t pinfold_app_submit(pinfold_app_t *app,
                                     const pinfold_submit_options_t *options,
                                     int64_t timeout_ms,
                                     pinfold_job_t **job);
+
+/**
+ * Submits one job of the task `name` for each array of arguments in the JSON array `calls`, in
+ * batches. All calls are checked before anything is sent.
+ *
+ * - `keys`: An idempotency key for each call, or NULL. With keys, the call is safe to repeat.
+ * - `count`: The number of elements in `calls` and in `keys`.
+ * - `options`, `timeout_ms`: As for `pinfold_app_submit`. `options.key` must be NULL.
+ * - `ids`: Receives a JSON array with the ID of each job, which the caller must free with
+ *   `pinfold_json_free`, or NULL after a failure. `pinfold_app_job` accepts the IDs. May be NULL.
+ *
+ * Errors: Those of `pinfold_app_submit`, and `PINFOLD_ERR_INVALID_ARGUMENT` if different calls
+ * have the same key. If `pinfold_last_outcome` is "maybe applied", some of the jobs may exist.
+ */
+pinfold_status_t pinfold_app_submit_many(pinfold_app_t *app,
+                                         const char *name,
+                                         const pinfold_json_t *calls,
+                                         const char *const *keys,
+                                         size_t count,
+                                         const pinfold_submit_options_t *options,
+                                         int64_t timeout_ms,
+                                         pinfold_json_t **ids);
 
 /**
  * Stores a handle to the job with this ID in `*job`, without checking that the job exists. The
@@ -1491,6 +1519,14 @@ pinfold_status_t pinfold_attempt_fail(pinfold_attempt_t *attempt,
                                       int64_t retry_ms);
 
 /**
+ * Sets the type of the attempt's failure, such as `Timeout`. Operators select failed jobs by it,
+ * as they do by the class of an exception in other languages. It has no effect if the attempt
+ * succeeds.
+ */
+pinfold_status_t pinfold_attempt_set_error_type(pinfold_attempt_t *attempt,
+                                                const char *error_type);
+
+/**
  * Returns the ID of the job, or an empty string if the handle is invalid. The string is valid
  * until the job is freed.
  */
@@ -1503,8 +1539,9 @@ const char *pinfold_job_id(const pinfold_job_t *job);
  * Errors: `PINFOLD_ERR_TASK_FAILED` if the job has failed permanently or was cancelled, and
  * `PINFOLD_ERR_TIMEOUT` if it is still unfinished after `timeout_ms`. In both cases
  * `pinfold_last_message` says why, and after a timeout, finding that out takes up to 500 ms more.
- * `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired. On a handler's thread,
- * `PINFOLD_ERR_CLAIM_LOST` as soon as the handler's own attempt is cancelled.
+ * `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired, and
+ * `PINFOLD_ERR_INVALID_ARGUMENT` if the result has an integer beyond 64 bits. On a handler's
+ * thread, `PINFOLD_ERR_CLAIM_LOST` as soon as the handler's own attempt is cancelled.
  */
 pinfold_status_t pinfold_job_result(const pinfold_job_t *job,
                                     int64_t timeout_ms,
@@ -1520,6 +1557,8 @@ pinfold_status_t pinfold_job_result(const pinfold_job_t *job,
  * - `/worker`: The ID of the worker that has the job or has finished it, or an empty string.
  * - `/cause`, `/reason`: The last failure, or null and an empty string. The cause is `failed`,
  *   `vanished`, `deadline`, `cancelled` or `unreadable`.
+ * - `/error_type`: The type of the last failure, such as the class of an exception, or an empty
+ *   string.
  * - `/waits_for`: Why the job has not started. Empty if it only waits for a free worker.
  * - `/progress`: The latest progress report of a running job, or null.
  *
@@ -3070,6 +3109,31 @@ const char *pinfold_json_text(const pinfold_json_t *json,
                               size_t *length);
 
 /**
+ * Returns the bytes that the Base64 string at `pointer` stands for, such as the `bytes` of a
+ * Python task, and stores their number in `*length` unless `length` is NULL. The document owns the
+ * bytes, which are valid until the document is modified or freed.
+ *
+ * Returns NULL if the value is missing or is not Base64. `pinfold_last_message` then returns the
+ * reason.
+ */
+const uint8_t *pinfold_json_bytes(const pinfold_json_t *json,
+                                  const char *pointer,
+                                  size_t *length);
+
+/**
+ * Returns the NUL-terminated name of the field at `index` in the object at `pointer`, and stores
+ * its length in `*length` unless `length` is NULL. The fields are in the order of their names, and
+ * `pinfold_json_count` returns their number. The name is valid until the document is modified or
+ * freed. In a pointer to the field, write `~` as `~0` and `/` as `~1`.
+ *
+ * Returns NULL if the value is not an object, or has too few fields.
+ */
+const char *pinfold_json_key(const pinfold_json_t *json,
+                             const char *pointer,
+                             size_t index,
+                             size_t *length);
+
+/**
  * Stores the integer at `pointer` in `*number`. Stores 0 on failure.
  *
  * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if the value is missing or is not an integer that fits in
@@ -3101,7 +3165,7 @@ pinfold_status_t pinfold_json_truth(const pinfold_json_t *json,
  * Parses `data` as JSON and stores the resulting value at `pointer`. For example, `data` can be
  * `null`, `[]` or the output of `pinfold_json_encode`.
  *
- * Missing parent objects are created. To append to an array, use `-` as the index.
+ * Missing parents are created. To append to an array, use `-` as the index.
  *
  * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `data` is not valid JSON, or if `pointer` does not
  * address a location that can hold a value.
@@ -3118,6 +3182,15 @@ pinfold_status_t pinfold_json_set(pinfold_json_t *json,
 pinfold_status_t pinfold_json_set_text(pinfold_json_t *json,
                                        const char *pointer,
                                        const char *text);
+
+/**
+ * Stores `length` bytes at `pointer` as a Base64 string, which a Python task receives as `bytes`
+ * if its annotation says so. See `pinfold_json_set` for how `pointer` is resolved.
+ */
+pinfold_status_t pinfold_json_set_bytes(pinfold_json_t *json,
+                                        const char *pointer,
+                                        const void *data,
+                                        size_t length);
 
 /** Stores an integer at `pointer`. See `pinfold_json_set` for how `pointer` is resolved. */
 pinfold_status_t pinfold_json_set_integer(pinfold_json_t *json,

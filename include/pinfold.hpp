@@ -1410,7 +1410,7 @@ struct SubmitOptions {
     /// waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no limit.
     std::uint32_t max_waiting = 0;
     /// The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
-    /// `keep_results_ms`.
+    /// `keep_results_ms`, and -1 keeps the result forever.
     milliseconds keep_result{0};
     /// The largest fraction by which each retry delay is shortened at random, from 0 to 1.
     double backoff_jitter = 0.0;
@@ -4562,7 +4562,8 @@ void write_json(pinfold_json_t* json, const std::string& pointer, const T& value
 ///
 /// The App converts these types to and from JSON: bool, integers, floating-point numbers,
 /// std::string, Json, and a std::vector or std::optional of any of them. It also accepts string
-/// literals, std::nullopt and Output as values.
+/// literals, std::nullopt and Output as values. A std::vector<std::byte> is stored as Base64, like
+/// the bytes of a Python task.
 class Json {
 public:
     /// Creates null.
@@ -4591,6 +4592,15 @@ public:
         detail::write_json(json_.get(), pointer, value);
         return *this;
     }
+    /// Returns the names of the fields of the object at `pointer`, in order.
+    std::vector<std::string> keys(const std::string& pointer = {}) const {
+        const Text at(pointer);
+        std::vector<std::string> names;
+        std::size_t length = 0;
+        while (const char* name = pinfold_json_key(json_.get(), at.c_str(), names.size(), &length))
+            names.emplace_back(name, length);
+        return names;
+    }
     /// Returns the value as JSON text, for example for another JSON library.
     std::string dump() const { return detail::text(pinfold_json_encode(json_.get(), nullptr)); }
 
@@ -4598,6 +4608,7 @@ public:
     pinfold_json_t* native_handle() const noexcept { return json_.get(); }
 
 private:
+    friend class App;
     friend class Job;
     explicit Json(pinfold_json_t* json) : json_(json) {}
 
@@ -4652,6 +4663,11 @@ T read_json(const pinfold_json_t* json, const std::string& pointer) {
         const char* text = pinfold_json_text(json, at.c_str(), &length);
         if (text == nullptr) throw last_error(PINFOLD_ERR_INVALID_ARGUMENT);
         return std::string(text, length);
+    } else if constexpr (std::is_same_v<T, std::vector<std::byte>>) {
+        std::size_t length = 0;
+        const void* data = pinfold_json_bytes(json, at.c_str(), &length);
+        if (data == nullptr) throw last_error(PINFOLD_ERR_INVALID_ARGUMENT);
+        return T(static_cast<const std::byte*>(data), static_cast<const std::byte*>(data) + length);
     } else if constexpr (IsInstance<std::optional, T>::value) {
         const std::int32_t kind = pinfold_json_kind(json, at.c_str());
         if (kind == PINFOLD_JSON_NOTHING || kind == PINFOLD_JSON_NULL) return std::nullopt;
@@ -4687,6 +4703,8 @@ void write_json(pinfold_json_t* json, const std::string& pointer, const T& value
         require(pinfold_json_set_number(json, at.c_str(), static_cast<double>(value)));
     } else if constexpr (std::is_convertible_v<const T&, Text>) {
         require(pinfold_json_set_text(json, at.c_str(), Text(value).c_str()));
+    } else if constexpr (std::is_same_v<T, std::vector<std::byte>>) {
+        require(pinfold_json_set_bytes(json, at.c_str(), value.data(), value.size()));
     } else if constexpr (IsInstance<std::optional, T>::value) {
         if (value) write_json(json, pointer, *value);
         else write_json(json, pointer, std::nullopt);
@@ -4768,6 +4786,10 @@ public:
     void report(const T& progress) const {
         detail::require(pinfold_attempt_report(attempt_, Json().set("", progress).dump().c_str()));
     }
+    /// Sets the type that operators can select the job by, if this attempt fails.
+    void set_error_type(const Text& type) const {
+        detail::require(pinfold_attempt_set_error_type(attempt_, type.c_str()));
+    }
     /// Returns true if the job was cancelled, or if the attempt has timed out or lost its worker.
     bool is_cancelled() const { return pinfold_attempt_wait_cancelled(attempt_, 0) != 0; }
     /// Blocks for up to `timeout`, and returns true as soon as the attempt is cancelled.
@@ -4805,6 +4827,8 @@ struct AppOptions {
     std::vector<std::string> abilities{};
     /// If true, the program handles SIGTERM and SIGINT itself, and calls App::stop.
     bool leave_signals = false;
+    /// How long running handlers may continue when the worker stops. 0 means 8 seconds.
+    milliseconds grace{};
 };
 
 /// An application, which runs and submits the jobs of one queue. Any thread may use it, once its
@@ -4827,6 +4851,7 @@ public:
         converted.abilities = abilities.data();
         converted.ability_count = abilities.size();
         converted.leave_signals = options.leave_signals;
+        converted.grace_ms = options.grace.count();
         detail::require(pinfold_app_new(root.c_str(), &converted, &app_));
     }
     App(App&& other) noexcept
@@ -4870,6 +4895,29 @@ public:
                                            detail::COptions<SubmitOptions>(options).get(),
                                            PINFOLD_FOREVER, &submitted));
         return Job(submitted);
+    }
+    /// Submits one job for each tuple of arguments, in batches. `keys` is empty, or has an
+    /// idempotency key for each call. See pinfold_app_submit_many.
+    template <class... Args>
+    std::vector<Job> submit_many(const Text& name, const std::vector<std::tuple<Args...>>& calls,
+                                 const SubmitOptions& options = {},
+                                 const std::vector<std::string>& keys = {}) const {
+        if (!keys.empty() && keys.size() != calls.size())
+            throw Error(PINFOLD_ERR_INVALID_ARGUMENT, "keys must have one entry for each call");
+        Json all = Json::parse("[]");
+        for (const auto& call : calls) {
+            Json array = Json::parse("[]");
+            std::apply([&](const auto&... args) { (array.set("/-", args), ...); }, call);
+            all.set("/-", array);
+        }
+        const Texts texts(keys);
+        pinfold_json_t* ids = nullptr;
+        detail::require(pinfold_app_submit_many(
+            app_, name.c_str(), all.native_handle(), keys.empty() ? nullptr : texts.data(),
+            calls.size(), detail::COptions<SubmitOptions>(options).get(), PINFOLD_FOREVER, &ids));
+        std::vector<Job> jobs;
+        for (const auto& id : Json(ids).get<std::vector<std::string>>()) jobs.push_back(job(id));
+        return jobs;
     }
     /// Returns the job with this ID, without checking that it exists.
     Job job(const Text& id) const {

@@ -18,6 +18,9 @@ if(NOT TARGET Pinfold::pinfold)
     IMPORTED_LOCATION "${pinfold_prefix}/lib/libpinfold.a"
     INTERFACE_INCLUDE_DIRECTORIES "${pinfold_prefix}/include"
     INTERFACE_LINK_LIBRARIES "Threads::Threads;${CMAKE_DL_LIBS};m")
+  # Without this flag, a program keeps the parts of the library that it never calls.
+  set_property(TARGET Pinfold::static PROPERTY INTERFACE_LINK_OPTIONS
+    "LINKER:$<IF:$<PLATFORM_ID:Darwin>,-dead_strip,--gc-sections>")
   add_library(Pinfold::cpp INTERFACE IMPORTED)
   set_target_properties(Pinfold::cpp PROPERTIES
     INTERFACE_COMPILE_FEATURES cxx_std_17

@@ -179,11 +179,35 @@ export interface NativeMemoryQueue {
   skip(task: string, reason: string): Buffer | NativeError;
 }
 
+/** @internal The defaults, the defined tasks and the declared schedules of one App. */
+export interface NativeTemplates {
+  template(names: readonly string[], options: string, handler?: NativeTemplate): NativeTemplate;
+  /** Returns the declared schedules as JSON. */
+  schedules(): string;
+  checkUndeclared(name: string): void;
+  takeWarnings(): string[];
+}
+
+/** @internal A task with the options of its jobs. A mistake is thrown as a plain `Error`. */
+export interface NativeTemplate {
+  withOptions(options: string, handler?: NativeTemplate): NativeTemplate;
+  /** Makes this the template that is found under the task's names. */
+  define(): void;
+  hasOnFailure(): boolean;
+  /** Returns the options whose functions must be called for each call. */
+  functions(): string[];
+  scheduledFunctions(): string[];
+  declare(schedules: string): void;
+  /** Returns the definition of a schedule that is added at run time, as JSON. */
+  addedSchedule(schedule: string): string;
+}
+
 /** @internal Names the submits of one attempt, so that the next attempt finds their jobs. */
-export interface NativeReceipts {
-  take(name: string, key: string, payload: string, inputs: string, after: string[]): string;
-  /** Makes the names of a failed submit available again. */
-  giveBack(names: string[]): void;
+export interface NativeCallReceipts {
+  /** Takes the arguments of `task_queue_submit_calls`. */
+  take(args: unknown[]): { receipts: string[] } | NativeError;
+  /** Makes the receipts of a failed submit available again. */
+  giveBack(receipts: string[]): void;
 }
 
 /** @internal SQL text and the values of its parameters. */
@@ -195,7 +219,7 @@ export interface NativeStatement {
 /** @internal Generates the statements of one App's outbox table for one kind of database. */
 export interface NativeOutboxTable {
   schema(): string;
-  /** Takes the arguments of `task_queue_submit_each` for one job. */
+  /** Takes the arguments of `task_queue_submit_calls` for one job. */
   insert(args: unknown[], maxRequestBytes: number | undefined): NativeStatement | NativeError;
   /** Returns the statement for a request of the relay. */
   statement(request: string): NativeStatement | NativeError;
@@ -209,10 +233,11 @@ interface NativeModule {
   /** `options` are in the order of the API table. `env` fills in those that an App leaves out. */
   open(options: unknown[], env: object | null, wake: () => void): NativeClient | NativeError;
   checkMetadata(entries: [string, string][]): NativeError | null;
-  /** Takes the arguments of `task_queue_submit`. */
-  checkTaskDefinition(isScheduled: boolean, args: unknown[]): NativeError | null;
-  /** Returns the key under which the queue stores a job of the task `name`. */
-  jobKey(name: string, key: string): string;
+  NativeTemplates: {
+    new (defaults: string, handler?: NativeTemplate): NativeTemplates;
+    /** Checks the retention options of an App, and returns its limits. Both are JSON. */
+    retention(options: string): string;
+  };
   NativeMemoryQueue: new (root: string, isEager: boolean) => NativeMemoryQueue;
   NativeOutboxTable: new (
     root: string,
@@ -220,7 +245,7 @@ interface NativeModule {
     dialect: string,
     paramstyle: string,
   ) => NativeOutboxTable;
-  NativeReceipts: new (parent: string) => NativeReceipts;
+  NativeCallReceipts: new (parent: string) => NativeCallReceipts;
   /** Returns the fields `hosts` and `client` that a child reports to `pinfold work`, as JSON. */
   describeOptions(options: unknown[], env: object): string | NativeError;
   startServer(

@@ -1000,7 +1000,7 @@ export interface SubmitOptions {
   readonly maxWaiting?: number | undefined;
   /**
    * The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
-   * `keep_results_ms`. Default: 0.
+   * `keep_results_ms`, and -1 keeps the result forever. Default: 0.
    */
   readonly keepResultMs?: bigint | number | undefined;
   /**

@@ -1,6 +1,6 @@
 //! Functions that create an App, define its tasks, run its worker and submit its jobs.
 
-use crate::argconv::{CAppOptions, CAppOptionsOut, CSubmitOptions, CText, UserData, texts};
+use crate::argconv::{CAppOptions, CAppOptionsOut, CSubmitOptions, CText, CTexts, UserData, texts};
 use crate::attempt::{self, Handler};
 use crate::callbacks::StateListener;
 use crate::dispatch::{flush_batches, lock, timeout};
@@ -113,6 +113,9 @@ pub extern "C" fn pinfold_app_new(
         if raw.keep_results_ms != 0 {
             builder = builder.keep_results(timeout(raw.keep_results_ms));
         }
+        if raw.grace_ms != 0 {
+            builder = builder.grace(timeout(raw.grace_ms).unwrap_or(Duration::MAX));
+        }
         let glue = builder
             .client_settings(client.into_app_settings())
             .keep_failed(timeout(raw.keep_failed_ms).filter(|period| !period.is_zero()))
@@ -179,10 +182,11 @@ pub extern "C" fn pinfold_app_task(
 /// SIGINT, or until `pinfold_app_stop` is called. The signals get their previous actions back.
 ///
 /// The worker has a session and a master candidate of its own, and waits for as long as no server
-/// responds. When it stops, running handlers have 8 seconds to finish. They are then cancelled, and
-/// each unfinished job returns to the queue without using an attempt once its handler has returned.
-/// This call returns after all handlers have, however long that takes, and after their threads have
-/// exited. Handlers run with the signal mask of the calling thread.
+/// responds. When it stops, running handlers may continue for `grace_ms` or until a second signal.
+/// They are then cancelled, and each unfinished job returns to the queue without using an attempt
+/// once its handler has returned. This call returns after all handlers have, however long that
+/// takes, and after their threads have exited. Handlers run with the signal mask of the calling
+/// thread.
 ///
 /// If `pinfold work --exec` has started the program, the jobs come from that supervisor instead,
 /// and the call returns when the supervisor stops the process. The supervisor then handles the
@@ -266,6 +270,52 @@ pub extern "C" fn pinfold_app_submit(
         let job = block_on(timeout(timeout_ms), submit)?;
         if let Some(target) = target {
             *target = Job::new_handle(job);
+        }
+        Ok(())
+    })
+}
+
+/// Submits one job of the task `name` for each array of arguments in the JSON array `calls`, in
+/// batches. All calls are checked before anything is sent.
+///
+/// - `keys`: An idempotency key for each call, or NULL. With keys, the call is safe to repeat.
+/// - `count`: The number of elements in `calls` and in `keys`.
+/// - `options`, `timeout_ms`: As for `pinfold_app_submit`. `options.key` must be NULL.
+/// - `ids`: Receives a JSON array with the ID of each job, which the caller must free with
+///   `pinfold_json_free`, or NULL after a failure. `pinfold_app_job` accepts the IDs. May be NULL.
+///
+/// Errors: Those of `pinfold_app_submit`, and `PINFOLD_ERR_INVALID_ARGUMENT` if different calls
+/// have the same key. If `pinfold_last_outcome` is "maybe applied", some of the jobs may exist.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_app_submit_many(
+    app: *mut pinfold_app_t,
+    name: CText,
+    calls: *const pinfold_json_t,
+    keys: CTexts,
+    count: usize,
+    options: CSubmitOptions,
+    timeout_ms: i64,
+    ids: Option<&mut MaybeUninit<*mut pinfold_json_t>>,
+) -> pinfold_status_t {
+    guard(|| {
+        let target = ids.map(|ids| ids.write(std::ptr::null_mut()));
+        let (app, name) = (registry::get::<App>(app)?.glue.clone(), name.required("name")?);
+        let calls = registry::get::<Json>(calls)?.to_outputs().filter(|it| it.len() == count);
+        let calls = calls.ok_or_else(|| {
+            Failure::argument(format!("calls must be an array of {count} arrays of arguments"))
+        })?;
+        if !options.read()?.key.is_null() {
+            return Err(Failure::argument("options.key must be NULL; pass keys instead".into()));
+        }
+        let mut keys = keys.optional(count, "keys")?.into_iter().flatten();
+        let options = glue::task_options(options.arguments()?)?;
+        let with_key =
+            |call| (call, keys.next().into_iter().fold(options.clone(), TaskOptions::key));
+        let calls = calls.into_iter().map(with_key).collect();
+        let submit = async move { app.submit_many_by_name(&name, calls).await };
+        let jobs = block_on(timeout(timeout_ms), submit)?;
+        if let Some(target) = target {
+            *target = Json::new_handle(jobs.iter().map(|job| job.id().as_str()).collect());
         }
         Ok(())
     })

@@ -155,6 +155,11 @@ impl CTexts {
     pub(crate) fn copied(self, count: usize, name: &str) -> Result<Vec<String>, Failure> {
         borrow_array(self.0, count, name)?.iter().map(|text| text.required(name)).collect()
     }
+
+    /// Copies the strings, or returns `None` if the pointer is NULL.
+    pub(crate) fn optional(self, count: usize, name: &str) -> Result<Option<Vec<String>>, Failure> {
+        (!self.0.is_null()).then(|| self.copied(count, name)).transpose()
+    }
 }
 
 /// A `const pinfold_bytes_t *` argument that points to an array of buffers. The library borrows the

@@ -58,6 +58,7 @@ struct Attempt {
     info: OnceLock<Document>,
     /// The failure that the handler has chosen.
     failure: Mutex<Option<AttemptError>>,
+    error_type: Mutex<String>,
 }
 
 impl HandleType for Attempt {
@@ -113,6 +114,7 @@ impl Handler {
             result: Document::new(Value::Null, Some(Access::Write)),
             info: OnceLock::new(),
             failure: Mutex::default(),
+            error_type: Mutex::default(),
         });
         let (handle, mut status) = (registry::insert(attempt.clone()), OK);
         take_last_error();
@@ -127,6 +129,7 @@ impl Handler {
         // The handle was registered above, and no function of the API frees it.
         let _ = registry::remove::<Attempt>(handle);
         let outcome = attempt.conclude(called.map(|()| status));
+        let outcome = outcome.map_err(|error| error.with_type(&*lock(&attempt.error_type)));
         if glue::App::is_supervised() {
             // The output of this job must not be lost if the next one crashes the process.
             glue::flush_c_output();
@@ -356,5 +359,20 @@ pub extern "C" fn pinfold_attempt_fail(
             }
         };
         Err(attempt.fail(failure, &reason))
+    })
+}
+
+/// Sets the type of the attempt's failure, such as `Timeout`. Operators select failed jobs by it,
+/// as they do by the class of an exception in other languages. It has no effect if the attempt
+/// succeeds.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_attempt_set_error_type(
+    attempt: *mut pinfold_attempt_t,
+    error_type: CText,
+) -> pinfold_status_t {
+    guard(|| {
+        *lock(&registry::get::<Attempt>(attempt)?.error_type) =
+            error_type.required("error_type")?;
+        Ok(())
     })
 }

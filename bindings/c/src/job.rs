@@ -48,8 +48,9 @@ pub extern "C" fn pinfold_job_id(job: *const pinfold_job_t) -> *const c_char {
 /// Errors: `PINFOLD_ERR_TASK_FAILED` if the job has failed permanently or was cancelled, and
 /// `PINFOLD_ERR_TIMEOUT` if it is still unfinished after `timeout_ms`. In both cases
 /// `pinfold_last_message` says why, and after a timeout, finding that out takes up to 500 ms more.
-/// `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired. On a handler's thread,
-/// `PINFOLD_ERR_CLAIM_LOST` as soon as the handler's own attempt is cancelled.
+/// `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired, and
+/// `PINFOLD_ERR_INVALID_ARGUMENT` if the result has an integer beyond 64 bits. On a handler's
+/// thread, `PINFOLD_ERR_CLAIM_LOST` as soon as the handler's own attempt is cancelled.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_job_result(
     job: *const pinfold_job_t,
@@ -76,6 +77,8 @@ pub extern "C" fn pinfold_job_result(
 /// - `/worker`: The ID of the worker that has the job or has finished it, or an empty string.
 /// - `/cause`, `/reason`: The last failure, or null and an empty string. The cause is `failed`,
 ///   `vanished`, `deadline`, `cancelled` or `unreadable`.
+/// - `/error_type`: The type of the last failure, such as the class of an exception, or an empty
+///   string.
 /// - `/waits_for`: Why the job has not started. Empty if it only waits for a free worker.
 /// - `/progress`: The latest progress report of a running job, or null.
 ///

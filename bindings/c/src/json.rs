@@ -8,9 +8,9 @@ use crate::failure::{Failure, catch_panic, guard, guard_or};
 use crate::job::Job;
 use crate::kinds::{pinfold_job_t, pinfold_json_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
-use pinfold_glue::app::{self, Output};
+use pinfold_glue::app::{self, Binary, Output};
 use rustc_hash::FxHashMap;
-use serde_json::{Map, Number, Value};
+use serde_json::{Map, Number, Value, json};
 use std::collections::BTreeMap;
 use std::ffi::c_char;
 use std::mem::MaybeUninit;
@@ -32,8 +32,10 @@ impl HandleType for Json {
 
 struct State {
     value: Value,
-    /// NUL-terminated copies of the strings that have been returned to C, keyed by JSON pointer.
-    texts: FxHashMap<String, Box<[u8]>>,
+    /// NUL-terminated copies of the texts that have been returned to C, by JSON pointer.
+    texts: FxHashMap<(String, View), Box<[u8]>>,
+    /// The names of the fields of the objects that C has listed, by JSON pointer.
+    keys: FxHashMap<String, Vec<Box<[u8]>>>,
     /// The cached encoding of the document, as NUL-terminated text. The buffer is empty until the
     /// document is encoded, and every change to the document clears it.
     encoded: Vec<u8>,
@@ -44,6 +46,13 @@ struct State {
     /// The messages of the audited failures that have not been corrected, by JSON pointer. The key
     /// is `None` if the pointer was NULL or not UTF-8.
     failures: BTreeMap<Option<String>, String>,
+}
+
+/// The way in which a string has been read.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum View {
+    Text,
+    Bytes,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,6 +83,7 @@ impl State {
         }
         self.outputs.extend(outputs.into_iter().map(|(at, job)| (pointer.clone() + &at, job)));
         self.texts.clear();
+        self.keys.clear();
         self.encoded.clear();
         Ok(())
     }
@@ -84,8 +94,9 @@ type Fragment = (Value, Vec<(String, app::Job<Value>)>);
 
 impl Json {
     pub(crate) fn new(value: Value, audited: Option<Access>) -> Arc<Json> {
-        let (texts, encoded, outputs, failures) = Default::default();
-        Arc::new(Json(Mutex::new(State { value, texts, encoded, outputs, audited, failures })))
+        let (texts, keys, encoded, outputs, failures) = Default::default();
+        let state = State { value, texts, keys, encoded, outputs, audited, failures };
+        Arc::new(Json(Mutex::new(state)))
     }
 
     pub(crate) fn new_handle(value: Value) -> *mut pinfold_json_t {
@@ -100,6 +111,16 @@ impl Json {
     pub(crate) fn to_output(&self) -> Output<Value> {
         let state = self.state();
         Output::with_inputs(&state.value, state.outputs_below(""))
+    }
+
+    /// Returns each element as the arguments of a job, if the document is an array of arrays.
+    pub(crate) fn to_outputs(&self) -> Option<Vec<Output<Value>>> {
+        let state = self.state();
+        let call = |(index, args): (usize, &Value)| {
+            let outputs = state.outputs_below(&format!("/{index}"));
+            args.is_array().then(|| Output::with_inputs(args, outputs))
+        };
+        state.value.as_array()?.iter().enumerate().map(call).collect()
     }
 
     /// Stops recording failures, and returns one that has not been corrected.
@@ -222,7 +243,8 @@ fn return_string(
 }
 
 /// Returns the location that `pointer` addresses, creating it if necessary. Missing or null parents
-/// are replaced with objects. Also returns the location's pointer with an index for each `-`.
+/// are replaced with objects, or with arrays before `-`. Also returns the location's pointer with
+/// an index for each `-`.
 fn resolve_mut<'a>(root: &'a mut Value, pointer: &str) -> Result<(&'a mut Value, String), Failure> {
     if !pointer.is_empty() && !pointer.starts_with('/') {
         let text = format!("invalid JSON pointer {pointer:?}: it must start with '/'");
@@ -235,7 +257,7 @@ fn resolve_mut<'a>(root: &'a mut Value, pointer: &str) -> Result<(&'a mut Value,
     for part in pointer.split('/').skip(1) {
         let name = part.replace("~1", "/").replace("~0", "~");
         if value.is_null() {
-            *value = Value::Object(Map::new());
+            *value = if name == "-" { Value::Array(Vec::new()) } else { Map::new().into() };
         }
         let found = kind(value).0;
         resolved.push('/');
@@ -355,11 +377,65 @@ pub extern "C" fn pinfold_json_text(
         registry::get::<Json>(json)?.access(Access::Read, pointer, |state, pointer| {
             let State { value, texts, .. } = state;
             let text = find(value, pointer, "a string", Value::as_str)?;
-            let terminated = || [text.as_bytes(), b"\0"].concat().into_boxed_slice();
-            Ok((texts.entry(pointer.to_owned()).or_insert_with(terminated).as_ptr(), text.len()))
+            let copy = texts.entry((pointer.to_owned(), View::Text));
+            Ok((copy.or_insert_with(|| terminated(text.as_bytes())).as_ptr(), text.len()))
         })
     };
     return_string(text, length)
+}
+
+/// Returns the bytes that the Base64 string at `pointer` stands for, such as the `bytes` of a
+/// Python task, and stores their number in `*length` unless `length` is NULL. The document owns the
+/// bytes, which are valid until the document is modified or freed.
+///
+/// Returns NULL if the value is missing or is not Base64. `pinfold_last_message` then returns the
+/// reason.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_json_bytes(
+    json: *const pinfold_json_t,
+    pointer: CText,
+    length: Option<&mut MaybeUninit<usize>>,
+) -> *const u8 {
+    let bytes = || {
+        registry::get::<Json>(json)?.access(Access::Read, pointer, |state, pointer| {
+            let decode = |value: &Value| serde_json::from_value::<Binary>(value.clone()).ok();
+            let Binary(bytes) = find(&state.value, pointer, "a Base64 string", decode)?;
+            let copy = state.texts.entry((pointer.to_owned(), View::Bytes));
+            Ok((copy.or_insert_with(|| terminated(&bytes)).as_ptr(), bytes.len()))
+        })
+    };
+    return_string(bytes, length).cast()
+}
+
+/// Returns the NUL-terminated name of the field at `index` in the object at `pointer`, and stores
+/// its length in `*length` unless `length` is NULL. The fields are in the order of their names, and
+/// `pinfold_json_count` returns their number. The name is valid until the document is modified or
+/// freed. In a pointer to the field, write `~` as `~0` and `/` as `~1`.
+///
+/// Returns NULL if the value is not an object, or has too few fields.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_json_key(
+    json: *const pinfold_json_t,
+    pointer: CText,
+    index: usize,
+    length: Option<&mut MaybeUninit<usize>>,
+) -> *const c_char {
+    let key = || {
+        let found =
+            registry::get::<Json>(json)?.access(Access::Read, pointer, |state, pointer| {
+                let fields = find(&state.value, pointer, "an object", Value::as_object)?;
+                let copy = || fields.keys().map(|key| terminated(key.as_bytes())).collect();
+                let keys = state.keys.entry(pointer.to_owned()).or_insert_with(copy);
+                Ok(keys.get(index).map(|key| (key.as_ptr(), key.len() - 1)))
+            })?;
+        // A loop may read until it receives NULL, which must not fail its attempt.
+        found.ok_or_else(|| Failure::argument(format!("the object has no field at index {index}")))
+    };
+    return_string(key, length)
+}
+
+fn terminated(text: &[u8]) -> Box<[u8]> {
+    [text, b"\0"].concat().into_boxed_slice()
 }
 
 /// Stores the integer at `pointer` in `*number`. Stores 0 on failure.
@@ -403,7 +479,7 @@ pub extern "C" fn pinfold_json_truth(
 /// Parses `data` as JSON and stores the resulting value at `pointer`. For example, `data` can be
 /// `null`, `[]` or the output of `pinfold_json_encode`.
 ///
-/// Missing parent objects are created. To append to an array, use `-` as the index.
+/// Missing parents are created. To append to an array, use `-` as the index.
 ///
 /// Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `data` is not valid JSON, or if `pointer` does not
 /// address a location that can hold a value.
@@ -426,6 +502,18 @@ pub extern "C" fn pinfold_json_set_text(
     text: CText,
 ) -> pinfold_status_t {
     set(json, pointer, || Ok(Value::String(text.required("text")?)))
+}
+
+/// Stores `length` bytes at `pointer` as a Base64 string, which a Python task receives as `bytes`
+/// if its annotation says so. See `pinfold_json_set` for how `pointer` is resolved.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_json_set_bytes(
+    json: *mut pinfold_json_t,
+    pointer: CText,
+    data: CBytes,
+    length: usize,
+) -> pinfold_status_t {
+    set(json, pointer, || Ok(json!(Binary(data.copied(length, "data", SizeLimit::ANY)?.into()))))
 }
 
 /// Stores an integer at `pointer`. See `pinfold_json_set` for how `pointer` is resolved.

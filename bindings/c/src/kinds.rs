@@ -358,6 +358,9 @@ pub struct pinfold_app_options_t {
     pub leave_signals: i32,
     /// Reserved for a future option. Must be 0.
     pub reserved: i32,
+    /// How long running handlers may continue when the worker stops, in milliseconds. 0 means 8
+    /// seconds, and a negative value no limit.
+    pub grace_ms: i64,
 }
 
 impl Default for pinfold_app_options_t {
@@ -372,6 +375,7 @@ impl Default for pinfold_app_options_t {
             ability_count: 0,
             leave_signals: 0,
             reserved: 0,
+            grace_ms: 0,
         }
     }
 }

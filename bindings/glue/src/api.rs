@@ -194,6 +194,8 @@ pub enum Kind {
     Recipe,
     /// A list of `(scheme, credentials)` pairs.
     AuthList,
+    /// The template of an App's task. Only private operations take one.
+    Template,
     /// A `stat` record.
     Stat,
     /// A `stat` record or null.

@@ -7,11 +7,11 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
+use futures::{FutureExt, stream};
 pub use pinfold_client::Error;
 use pinfold_client::ErrorKind;
 pub use pinfold_recipes::TaskOptions;
-pub use pinfold_recipes::app::{App, Attempt, AttemptError, Handlers, Job, Output};
+pub use pinfold_recipes::app::{App, Attempt, AttemptError, Binary, Handlers, Job, Output};
 use pinfold_system::StopSignals;
 pub use pinfold_system::flush_c_output;
 use serde_json::Value;
@@ -62,13 +62,17 @@ pub fn work(
     let (signals, obeys_signals) =
         (catches_signals.then(StopSignals::catch), !App::is_supervised());
     block_on(None, async move {
-        let has_signal = || obeys_signals && signals.iter().any(StopSignals::has_arrived);
-        let stop = async {
-            while !should_stop() && !has_signal() {
+        let count = || {
+            let signals = signals.iter().filter(|_| obeys_signals).map(StopSignals::count);
+            signals.sum::<usize>().max(should_stop().into())
+        };
+        let requests = stream::unfold(0, async |seen| {
+            while count() <= seen {
                 tokio::time::sleep(STOP_CHECK_INTERVAL).await;
             }
-        };
-        app.work_until(handlers, concurrency, stop).await
+            Some(((), seen + 1))
+        });
+        app.work_until_requested(handlers, concurrency, requests).await
     })
 }
 

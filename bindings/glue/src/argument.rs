@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use pinfold_client::{Acl, MultiOp};
+use pinfold_recipes::internal::Template;
 use serde_json::{Value as Json, json};
 
 use crate::api::{API, Arg, Default as DefaultValue, Kind, Operation, Recipe};
@@ -35,6 +36,8 @@ pub enum Argument {
     Acl(Vec<Acl>),
     /// A list of `(scheme, credentials)` pairs.
     Credentials(Vec<(String, Bytes)>),
+    /// The template of an App's task, as [`Template::resolve`] returns it.
+    Template(Template),
 }
 
 impl Argument {
@@ -84,6 +87,7 @@ impl Argument {
             Kind::MultiOps => return self.check_type(arg, matches!(self, Self::MultiOps(_))),
             Kind::AclList => return self.check_type(arg, matches!(self, Self::Acl(_))),
             Kind::AuthList => return self.check_type(arg, matches!(self, Self::Credentials(_))),
+            Kind::Template => return self.check_type(arg, matches!(self, Self::Template(_))),
             Kind::I32 => (i32::MIN.into(), i32::MAX.into()),
             Kind::U32 => (0, u32::MAX.into()),
             Kind::Recipe | Kind::Watch => (0, i64::MAX),
@@ -112,8 +116,8 @@ impl Argument {
         let bytes = |it: &Bytes| str::from_utf8(it).map_or_else(|_| json!(it[..]), Json::from);
         let entry = |it: &Acl| json!({"perms": it.perms, "scheme": it.id.scheme, "id": it.id.id});
         match self {
-            // No option has the type `MultiOps`.
-            Argument::Absent | Argument::MultiOps(_) => Json::Null,
+            // No option has one of these types.
+            Argument::Absent | Argument::MultiOps(_) | Argument::Template(_) => Json::Null,
             Argument::Text(text) => json!(text),
             Argument::Bytes(data) => bytes(data),
             Argument::Number(number) => match (arg.kind.enumeration(), i32::try_from(*number)) {
@@ -348,6 +352,12 @@ impl RecipeCall {
         self.take(name).number().unwrap_or_default()
     }
 
+    /// Returns `true` if the argument called `name` is `number`, without taking it.
+    pub(crate) fn is_number(&self, name: &str, number: i64) -> bool {
+        let mut all = self.operation.args.iter().zip(&self.arguments);
+        all.any(|(arg, value)| arg.name == name && value.number() == Some(number))
+    }
+
     /// Takes a `u32` argument. Its range was already validated against the API table.
     pub(crate) fn u32(&mut self, name: &str) -> u32 {
         u32::try_from(self.number(name)).unwrap_or_default()
@@ -399,6 +409,13 @@ impl RecipeCall {
         match self.take(name) {
             Argument::Properties(pairs) => pairs,
             _ => Vec::new(),
+        }
+    }
+
+    pub(crate) fn template(&mut self) -> Result<Template, Error> {
+        match self.take("template") {
+            Argument::Template(template) => Ok(template),
+            _ => Err(Error::invalid_argument("template is missing")),
         }
     }
 

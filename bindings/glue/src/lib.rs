@@ -30,6 +30,8 @@ mod recipe;
 pub mod runtime;
 mod server;
 mod slot;
+#[doc(hidden)]
+pub mod template;
 mod value;
 mod waker;
 
@@ -46,7 +48,7 @@ pub use pinfold_client::{
 };
 pub use pinfold_recipes::AttemptDetails;
 #[doc(hidden)]
-pub use pinfold_recipes::{Receipts, default_id, error_type_of, job_key};
+pub use pinfold_recipes::{default_id, error_type_of};
 pub use pinfold_system::{StopSignals, monotonic_time};
 #[doc(hidden)]
 pub use recipe::memory_queue::MemoryQueue;
@@ -61,28 +63,4 @@ pub use waker::Waker;
 /// Returns `INVALID_ARGUMENT` if the metadata is too large or has an invalid name.
 pub fn check_metadata(entries: Vec<(String, String)>) -> Result<(), Error> {
     Ok(pinfold_recipes::TaskOptions::new().metadata(entries).validate()?)
-}
-
-/// Checks the options of a task's definition or of its schedule, which are given as the `arguments`
-/// of `task_queue_submit`.
-///
-/// # Errors
-///
-/// Returns `INVALID_ARGUMENT` for a mistake that does not depend on the individual job.
-#[doc(hidden)]
-pub fn check_task_definition(is_scheduled: bool, arguments: Vec<Argument>) -> Result<(), Error> {
-    let mut call = RecipeCall::new("task_queue_submit", arguments)?;
-    let checked = recipe::task_queue::task_options(&mut call)?.validate_definition(is_scheduled);
-    // The bindings embed the message in one of their own, so it omits the code.
-    checked.map_err(|error| Error::invalid_argument(error.message()))
-}
-
-/// Starts naming the submissions of one attempt of the job `parent`.
-///
-/// # Errors
-///
-/// Returns `INVALID_ARGUMENT` if `parent` is not an ID.
-#[doc(hidden)]
-pub fn receipts(parent: &str) -> Result<Receipts, Error> {
-    recipe::task_queue::task_id(parent).map(Receipts::new)
 }

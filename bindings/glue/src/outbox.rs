@@ -4,10 +4,9 @@ use pinfold_recipes::MAX_PAYLOAD;
 use pinfold_recipes::outbox::max_payload_for;
 pub use pinfold_recipes::outbox::{OutboxStats, OutboxTable, Query, RowId, Statement};
 
-use crate::recipe::task_queue::job_calls;
-use crate::{Error, Op};
+use crate::{Error, Op, template};
 
-/// Returns the ID and the insertion of a row for each call of a `task_queue_submit_each`.
+/// Returns the ID and the insertion of a row for each call of [`template::SUBMIT`].
 ///
 /// The calls that `ids` does not cover get new IDs. `max_request` is the App's client option.
 ///
@@ -20,13 +19,9 @@ pub fn insertions(
     ids: &[String],
     max_request: Option<usize>,
 ) -> Result<Vec<(RowId, Statement)>, Error> {
-    let mut call = match op {
-        Op::Recipe(call) if call.operation().name == "task_queue_submit_each" => call,
-        _ => return Err(Error::invalid_argument("only a submission can be stored in an outbox")),
-    };
     let (mut ids, limit) = (ids.iter(), max_request.map_or(MAX_PAYLOAD, max_payload_for));
     let mut insertions = Vec::new();
-    for (payload, options) in job_calls(&mut call)? {
+    for (payload, options) in template::jobs(op)? {
         let id = ids.next().map_or_else(RowId::generate, |id| RowId::parse(id))?;
         let statement = table.insert(&id, (&payload, &options), limit)?;
         insertions.push((id, statement));

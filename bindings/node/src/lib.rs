@@ -18,9 +18,9 @@ mod log;
 mod memory_queue;
 mod options;
 mod outbox;
-mod receipts;
 mod recipe;
 mod server;
+mod template;
 mod value;
 mod writer;
 
@@ -41,12 +41,6 @@ pub fn api() -> String {
 #[napi]
 pub fn default_id() -> String {
     pinfold_glue::default_id()
-}
-
-/// Returns the key under which the queue stores a job of the task `name`.
-#[napi]
-pub fn job_key(name: String, key: String) -> String {
-    pinfold_glue::job_key(&name, &key)
 }
 
 /// Returns the time in milliseconds on the clock of the deadlines that `pinfold work` sets.

@@ -7,7 +7,7 @@ use pinfold_glue::api::API;
 use pinfold_glue::{Error, Options};
 
 use crate::error::{ErrorFields, catch_panic, to_fields};
-use crate::recipe::{convert_argument, convert_arguments};
+use crate::recipe::convert_argument;
 
 /// Converts the options that are not `undefined`. The results nest as in [`convert_argument`].
 pub(crate) fn convert(values: Vec<Unknown<'_>>) -> napi::Result<Result<Options, Error>> {
@@ -44,16 +44,4 @@ pub(crate) fn describe_options(
 #[napi]
 pub(crate) fn check_metadata(entries: Vec<(String, String)>) -> Option<ErrorFields> {
     catch_panic(|| pinfold_glue::check_metadata(entries)).err().map(to_fields)
-}
-
-/// Checks the options of a task's definition, given as the arguments of `task_queue_submit`.
-/// Returns the error, if there is one.
-#[napi]
-pub(crate) fn check_task_definition(
-    is_scheduled: bool,
-    arguments: Vec<Unknown<'_>>,
-) -> napi::Result<Option<ErrorFields>> {
-    let arguments = convert_arguments("task_queue_submit", arguments)?;
-    let checked = catch_panic(|| pinfold_glue::check_task_definition(is_scheduled, arguments?));
-    Ok(checked.err().map(to_fields))
 }

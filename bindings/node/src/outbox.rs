@@ -3,12 +3,11 @@
 use napi::bindgen_prelude::{Either, Unknown};
 use napi_derive::napi;
 use pinfold_glue::outbox::{self, OutboxStats, OutboxTable, Query, Statement};
+use pinfold_glue::template::SUBMIT;
 use pinfold_glue::{Error, Op};
 
 use crate::error::{ErrorFields, catch_panic, to_fields};
 use crate::recipe::convert_arguments;
-
-const SUBMIT: &str = "task_queue_submit_each";
 
 /// The text of a statement and its parameters.
 #[napi(object)]
@@ -56,7 +55,7 @@ impl NativeOutboxTable {
         self.inner.schema()
     }
 
-    /// Returns the insertion of one job, given the arguments of `task_queue_submit_each`.
+    /// Returns the insertion of one job, given the arguments of [`SUBMIT`].
     #[napi]
     pub fn insert(
         &self,

@@ -1,7 +1,7 @@
 //! The recipe methods of the native client. Recipe handles are plain JavaScript numbers.
 
 use napi::ValueType;
-use napi::bindgen_prelude::{BigInt, BufferSlice, FromNapiValue, Unknown};
+use napi::bindgen_prelude::{BigInt, BufferSlice, ClassInstance, FromNapiValue, Unknown};
 use napi_derive::napi;
 use pinfold_glue::api::{API, Arg, Kind};
 use pinfold_glue::{Argument, Op};
@@ -9,6 +9,7 @@ use pinfold_glue::{Argument, Op};
 use crate::argument::{self, MultiEntry, bytes};
 use crate::client::NativeClient;
 use crate::error::Submitted;
+use crate::template::NativeTemplate;
 
 #[napi]
 impl NativeClient {
@@ -105,6 +106,10 @@ pub(crate) fn convert_argument(
             let entries = Vec::<MultiEntry<'_>>::from_unknown(value)?;
             let ops: Result<_, _> = entries.into_iter().map(argument::multi).collect();
             return Ok(ops.map(Argument::MultiOps));
+        }
+        Kind::Template => {
+            let template = ClassInstance::<NativeTemplate>::from_unknown(value)?;
+            Argument::Template(template.inner.resolve())
         }
         _ => Argument::Number(i64::from_unknown(value)?),
     }))

@@ -1,6 +1,7 @@
 //! Converts Python arguments, such as byte strings, modes, ACLs and timeouts, to glue types.
 
 use crate::multi;
+use crate::template::Template;
 use bytes::Bytes;
 use pinfold_glue::api::{Arg, Kind};
 use pinfold_glue::{Acl, Argument, CreateMode, Error, WatcherType, enumeration};
@@ -85,6 +86,7 @@ pub(crate) fn convert_argument(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<
             Argument::Payloads(list.collect::<PyResult<_>>()?)
         }
         Kind::MultiOps => Argument::MultiOps(multi::ops(value)?),
+        Kind::Template => Argument::Template(value.cast::<Template>()?.get().0.resolve()),
         _ => Argument::Number(value.extract()?),
     })
 }

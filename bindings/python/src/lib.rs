@@ -21,10 +21,10 @@ mod multi;
 mod op;
 mod options;
 mod outbox;
-mod receipts;
 mod recipe;
 mod server;
 mod stat;
+mod template;
 mod value;
 
 use pyo3::prelude::*;
@@ -45,15 +45,15 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<multi::ReadOp>()?;
     module.add_class::<op::Op>()?;
     module.add_class::<outbox::OutboxTable>()?;
-    module.add_class::<receipts::Receipts>()?;
     module.add_class::<server::Server>()?;
+    module.add_class::<template::CallReceipts>()?;
+    module.add_class::<template::Template>()?;
+    module.add_class::<template::Templates>()?;
     module.add_function(wrap_pyfunction!(api_json, module)?)?;
     module.add_function(wrap_pyfunction!(options::describe_options, module)?)?;
     module.add_function(wrap_pyfunction!(log::next_log_record, module)?)?;
     module.add_function(wrap_pyfunction!(log::end_log, module)?)?;
     module.add_function(wrap_pyfunction!(check_metadata, module)?)?;
-    module.add_function(wrap_pyfunction!(op::check_task_definition, module)?)?;
-    module.add_function(wrap_pyfunction!(job_key, module)?)?;
     module.add_function(wrap_pyfunction!(default_id, module)?)?;
     module.add_function(wrap_pyfunction!(error_type_of, module)?)?;
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
@@ -85,10 +85,4 @@ fn error_type_of(cause: &str, reason: &Bound<'_, PyString>) -> String {
 #[pyfunction]
 fn default_id() -> String {
     pinfold_glue::default_id()
-}
-
-/// Returns the key under which the queue stores a job of the task `name`.
-#[pyfunction]
-fn job_key(name: &str, key: &str) -> String {
-    pinfold_glue::job_key(name, key)
 }

@@ -151,17 +151,6 @@ impl Op {
     }
 }
 
-/// Checks the options of a task's definition, given as the arguments of `task_queue_submit`.
-#[pyfunction]
-#[pyo3(signature = (is_scheduled, *arguments))]
-pub(crate) fn check_task_definition(
-    is_scheduled: bool,
-    arguments: &Bound<'_, PyTuple>,
-) -> PyResult<()> {
-    glue::check_task_definition(is_scheduled, recipe_arguments("task_queue_submit", arguments)?)
-        .map_err(|error| error::to_py_err(arguments.py(), &error))
-}
-
 fn recipe_arguments(name: &str, values: &Bound<'_, PyTuple>) -> PyResult<Vec<glue::Argument>> {
     let args = API.recipe(name).map(|(_, operation)| operation.args).unwrap_or_default();
     argument::convert_arguments(args, values)

@@ -28,28 +28,36 @@
 //! ```
 
 mod attempt;
+mod binary;
 mod builder;
 mod child;
+mod finite;
 mod handlers;
 mod job;
+mod json_text;
 mod local;
 mod output;
 #[doc(hidden)]
 pub mod protocol;
 mod settings;
 mod task;
+pub(crate) mod template;
 mod threads;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::FutureExt;
-use pinfold_client::{Client, ClientBuilder, Error, ErrorCode, ErrorKind};
+use futures::stream::{self, Stream, StreamExt};
+pub use pinfold_client::Error;
+use pinfold_client::{Client, ClientBuilder, ErrorCode, ErrorKind};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 pub use self::attempt::{Attempt, AttemptError};
+pub use self::binary::Binary;
 pub use self::builder::AppBuilder;
 pub use self::handlers::Handlers;
 pub use self::job::{Job, JobInfo};
@@ -59,10 +67,11 @@ use self::protocol::AppDefinition;
 pub use self::settings::ClientSettings;
 pub use self::task::{Arguments, Parameters, Task};
 use crate::base::session::invalid_argument;
-use crate::tasks::handles::batch::job_key;
+use crate::tasks::handles::batch::JobBatch;
 use crate::tasks::handles::queue::TaskQueue;
-use crate::tasks::model::options::TaskOptions;
+pub use crate::tasks::model::options::TaskOptions;
 pub use crate::tasks::model::state::JobState;
+use crate::tasks::operations::submission::SubmittedTask;
 use crate::tasks::record::TaskId;
 
 /// The largest number of jobs that one worker runs at once.
@@ -84,6 +93,8 @@ struct Inner {
     /// The settings that a worker needs, without any tasks.
     definition: AppDefinition,
     client_builder: ClientBuilder,
+    /// How long running handlers may continue after a request to stop.
+    grace: Duration,
     /// Holds `None` if the App was closed before its first use.
     connection: OnceLock<Option<(Client, TaskQueue)>>,
 }
@@ -136,14 +147,55 @@ impl App {
         self.submit_by_name(task.name(), arguments.into_array(), options).await.map(Job::cast)
     }
 
+    /// Submits one job for each pair of arguments and options, in batches, and returns the jobs in
+    /// order. All calls are checked before anything is sent. With a key for each job, the call is
+    /// safe to repeat.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`App::submit_with`], and `INVALID_ARGUMENT` if calls with
+    /// different arguments have the same key without [`TaskOptions::replace`]. If the outcome of
+    /// the error is `MaybeApplied`, some of the jobs may exist.
+    pub async fn submit_many<P, R>(
+        &self,
+        task: Task<P, R>,
+        calls: impl IntoIterator<Item = (impl Arguments<P>, TaskOptions)>,
+    ) -> Result<Vec<Job<R>>, Error> {
+        let calls = calls.into_iter().map(|(arguments, options)| (arguments.into_array(), options));
+        let jobs = self.submit_many_by_name(task.name(), calls.collect()).await?;
+        Ok(jobs.into_iter().map(Job::cast).collect())
+    }
+
     /// Submits a job whose `arguments` are a JSON array.
     #[doc(hidden)]
     pub async fn submit_by_name(
         &self,
         name: &str,
         arguments: Output<Value>,
-        mut options: TaskOptions,
+        options: TaskOptions,
     ) -> Result<Job<Value>, Error> {
+        Ok(self.submit_many_by_name(name, vec![(arguments, options)]).await?.remove(0))
+    }
+
+    /// Submits jobs whose arguments are JSON arrays.
+    #[doc(hidden)]
+    pub async fn submit_many_by_name(
+        &self,
+        name: &str,
+        calls: Vec<(Output<Value>, TaskOptions)>,
+    ) -> Result<Vec<Job<Value>>, Error> {
+        let jobs = calls.into_iter().map(|(arguments, it)| self.prepare(name, arguments, it));
+        let batch = JobBatch::new(jobs.collect::<Result<_, _>>()?, false)?;
+        let jobs = batch.find_or_submit(self.queue()?).boxed().await?;
+        Ok(jobs.into_iter().map(|job| Job::untyped(self.clone(), job)).collect())
+    }
+
+    /// Returns the payload and the stored options of one call.
+    fn prepare(
+        &self,
+        name: &str,
+        arguments: Output<Value>,
+        options: TaskOptions,
+    ) -> Result<(Bytes, TaskOptions), Error> {
         let invalid = |problem| invalid_argument(format!("task {name}: {problem}"));
         if let Some(other) = options.name.as_deref().filter(|other| *other != name) {
             return Err(invalid(format!("the option name is {other:?}; leave it unset")));
@@ -152,11 +204,9 @@ impl App {
             return Err(invalid("pass each input as an argument, not as an option".to_owned()));
         }
         let (json, inputs) = arguments.into_parts(self).map_err(invalid)?;
-        options.key.iter_mut().filter(|key| !key.is_empty()).for_each(|it| *it = job_key(name, it));
         let inputs = inputs.into_iter().map(|(pointer, job)| (format!("/args{pointer}"), job));
-        let (payload, queue) = (format!(r#"{{"args":{json}}}"#), self.queue()?);
-        let submitted = queue.submit_with(payload.into(), options.name(name).inputs(inputs));
-        Ok(Job::new(self.clone(), submitted.boxed().await?))
+        let options = options.name(name).with_job_key(name).inputs(inputs);
+        Ok((format!(r#"{{"args":{json}}}"#).into(), options))
     }
 
     /// Finds the job of `task` that has this ID, for example in another process.
@@ -184,11 +234,12 @@ impl App {
     pub fn any_job(&self, id: &str) -> Result<Job<Value>, Error> {
         let invalid = || format!("invalid job ID {id:?}: IDs have the form t-0000000001");
         let id = TaskId::parse(id).ok_or_else(|| invalid_argument(invalid()))?;
-        Ok(Job::new(self.clone(), id))
+        Ok(Job::untyped(self.clone(), SubmittedTask::created(id)))
     }
 
-    /// Runs jobs like [`App::work_until`], until the process receives SIGTERM or SIGINT. Under
-    /// `pinfold work --exec`, it ignores those signals, because the supervisor handles them.
+    /// Runs jobs like [`App::work_until`], until the process receives SIGTERM or SIGINT. A second
+    /// signal ends the grace period. Under `pinfold work --exec`, the worker ignores those signals,
+    /// because the supervisor handles them.
     ///
     /// Tokio never restores the default action of the two signals.
     ///
@@ -199,25 +250,20 @@ impl App {
             let failed = |error| format!("cannot handle signals: {error}");
             signal(kind).map_err(|error| Error::new(ErrorCode::SystemError, failed(error)))
         };
-        let mut terminate = listen(SignalKind::terminate())?;
-        let mut interrupt = listen(SignalKind::interrupt())?;
-        let obeys_signals = !App::is_supervised();
-        let stop = async {
-            tokio::select! {
-                _ = terminate.recv(), if obeys_signals => {}
-                _ = interrupt.recv(), if obeys_signals => {}
-                () = std::future::pending() => {}
-            }
-        };
-        self.work_until(handlers, concurrency, stop).await
+        let signals = [listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?];
+        let signals = signals.map(|mut signal| stream::poll_fn(move |cx| signal.poll_recv(cx)));
+        let count = if App::is_supervised() { 0 } else { usize::MAX };
+        let requests = stream::select_all(signals).take(count);
+        self.work_until_requested(handlers, concurrency, requests).await
     }
 
     /// Runs up to `concurrency` jobs at once, until `stop` completes.
     ///
     /// The worker has a session and a master candidate of its own, and waits for as long as no
-    /// server responds. After `stop`, running handlers have 8 seconds to finish. They are then
-    /// cancelled, and each unfinished job returns to the queue without using an attempt once its
-    /// handler has returned. The call returns after all handlers have, however long that takes.
+    /// server responds. After `stop`, running handlers have a [grace period](AppBuilder::grace)
+    /// to finish. They are then cancelled, and each unfinished job returns to the queue without
+    /// using an attempt once its handler has returned. The call returns after all handlers have,
+    /// however long that takes.
     ///
     /// If the future is dropped instead, the handlers are cancelled and their jobs return to the
     /// queue at once, so another attempt can overlap a handler.
@@ -236,15 +282,31 @@ impl App {
         concurrency: u32,
         stop: impl Future<Output = ()> + Send,
     ) -> Result<(), Error> {
-        let functions = handlers.into_functions().and_then(|functions| match concurrency {
+        self.work_until_requested(handlers, concurrency, stream::once(stop)).await
+    }
+
+    /// Runs jobs like [`App::work_until`]. The first of `requests` stops the worker, and the second
+    /// ends the grace period.
+    #[doc(hidden)]
+    pub async fn work_until_requested<S>(
+        &self,
+        handlers: Handlers<S>,
+        concurrency: u32,
+        requests: impl Stream<Item = ()> + Send,
+    ) -> Result<(), Error> {
+        let stop = requests.chain(stream::pending()).boxed();
+        let functions = handlers.into_table().and_then(|functions| match concurrency {
             1..=MAX_CONCURRENCY => Ok(functions),
             _ => Err(invalid_argument(format!(
                 "concurrency is {concurrency}, but must be between 1 and {MAX_CONCURRENCY}"
             ))),
         });
         match child::Channel::take()? {
-            Some(channel) => child::work(channel, self, functions, concurrency, stop.boxed()).await,
-            None => local::work(self, functions?, concurrency, stop.boxed()).boxed().await,
+            Some(channel) => {
+                let stop = stop.into_future().map(drop).boxed();
+                child::work(channel, self, functions, concurrency, stop).await
+            }
+            None => local::work(self, functions?, concurrency, stop).boxed().await,
         }
     }
 
@@ -254,8 +316,8 @@ impl App {
         child::Channel::exists()
     }
 
-    /// Closes the session, and keeps the App from opening one.
-    #[doc(hidden)]
+    /// Closes the session, and keeps the App from opening one. Later calls fail with `CLOSED`. A
+    /// worker has a session of its own, and keeps running.
     pub async fn close(&self) {
         if let Some((client, _)) = self.0.connection.get_or_init(|| None) {
             close(client).await;

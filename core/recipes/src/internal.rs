@@ -1,5 +1,6 @@
 //! The exports that only Pinfold's own crates use. They can change with any release.
 
+pub use crate::app::template::{Calls, Dialect, Retention, SubmitOnce, Template, Templates};
 pub use crate::data::cache::view::View;
 pub use crate::data::cache::wait_until_loaded;
 pub use crate::lock::hold::DISMISSED;
@@ -7,3 +8,4 @@ pub use crate::lock::run::{dismiss, ends_term, log_overrun, resign, wait_for_los
 pub use crate::lock::terms::{OnExpiredClient, terms};
 pub use crate::tasks::claim::claim::drop_undelivered;
 pub use crate::tasks::layout::acl::QUEUE_ACL_LIFETIME;
+pub use crate::tasks::record::aliases::Aliases;

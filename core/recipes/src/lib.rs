@@ -63,14 +63,12 @@
 //!
 //! # Module layers
 //!
-//! The modules are layered in the order `base`, `lock`, `data`, `queue`, `tasks`, `inspect`,
-//! `testing`, `app`. A module may import only from the modules that precede it in this list.
+//! The modules are layered in the order `base`, `lock`, `data`, `queue`, `tasks`, `app`. A module
+//! may import only from the modules that precede it in this list.
 
 pub mod app;
 mod base;
 mod data;
-#[doc(hidden)]
-pub mod inspect;
 #[doc(hidden)]
 pub mod internal;
 mod lock;
@@ -78,8 +76,6 @@ mod lock;
 pub mod outbox;
 mod queue;
 mod tasks;
-#[doc(hidden)]
-pub mod testing;
 
 #[doc(hidden)]
 pub use base::guard::wait_for_safety_margin;
@@ -103,13 +99,9 @@ pub use lock::terms::Terms;
 pub use queue::items::{DEFAULT_PRIORITY, LAST_PRIORITY, QueueItem};
 pub use queue::locking_queue::{Consumption, LockingQueue};
 pub use queue::queue::{PriorityQueue, Queue};
-#[doc(hidden)]
-pub use tasks::app::AppHost;
-#[doc(hidden)]
-pub use tasks::app::worker::{AppWorker, AppWorkerBuilder};
 pub use tasks::claim::claim::Claim;
 #[doc(hidden)]
-pub use tasks::handles::batch::{JobBatch, job_key};
+pub use tasks::handles::batch::JobBatch;
 pub use tasks::handles::progress::{Progress, TaskProgress};
 pub use tasks::handles::queue::purge::PurgeOptions;
 pub use tasks::handles::queue::{TaskQueue, submit};
@@ -122,6 +114,8 @@ pub use tasks::master::assignment_request::{FreeWorker, Question};
 pub use tasks::master::event::MasterEvent;
 pub use tasks::master::master::{Master, MasterBuilder, MasterOptions};
 pub use tasks::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingTask, WorkerLoad};
+#[doc(hidden)]
+pub use tasks::model::job_key::job_key;
 pub use tasks::model::offers::{HANDOVER_TIMEOUT, OFFER_TIMEOUT};
 pub use tasks::model::options::TaskOptions;
 pub use tasks::model::options::key_policy::KeyUntil;
@@ -148,17 +142,21 @@ pub use tasks::operations::status::TaskStatus;
 pub use tasks::operations::submission::SubmittedTask;
 pub use tasks::record::MAX_KEY;
 #[doc(hidden)]
+pub use tasks::record::call_receipt::CallReceipts as Receipts;
+#[doc(hidden)]
 pub use tasks::record::error_type::error_type_of;
 pub use tasks::record::function_control::{FunctionControl, FunctionLimit};
 pub use tasks::record::key_limit::KeyLimit;
 pub use tasks::record::links::MAX_INPUTS;
 pub use tasks::record::metadata::MAX_METADATA;
-#[doc(hidden)]
-pub use tasks::record::receipt::Receipts;
 pub use tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DEFAULT_START_TO_CLOSE_MS, MAX_PROGRESS, TaskId,
     UNLIMITED_ATTEMPTS,
 };
+#[doc(hidden)]
+pub use tasks::runner::AppHost;
+#[doc(hidden)]
+pub use tasks::runner::worker::{AppWorker, AppWorkerBuilder};
 #[doc(hidden)]
 pub use tasks::worker::assignment::InHand;
 pub use tasks::worker::assignment::{
@@ -174,3 +172,5 @@ pub use tasks::worker::host::supervision::AttemptTerms;
 pub use tasks::worker::outcome::HandlerOutcome;
 pub use tasks::worker::table::Handover;
 pub use tasks::worker::worker::Worker;
+#[doc(hidden)]
+pub use tasks::{inspect, memory as testing};

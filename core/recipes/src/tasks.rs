@@ -15,14 +15,18 @@
 //! 4. `master`, `worker` and `claim` are the actors, which run in the background. A claiming worker
 //!    does the work of both a master and a worker.
 //! 5. `handles` is the public interface to a queue and its schedules.
-//! 6. `app` runs an application's schedules, master and worker together, and relays its outboxes.
+//! 6. `runner` runs an App's schedules, master and worker together, and relays its outboxes.
+//! 7. `inspect` has the read-only views for the console and the Apps.
+//! 8. `memory` is the queue on which the test modes run.
 
-pub(crate) mod app;
 pub(crate) mod claim;
 pub(crate) mod handles;
+pub mod inspect;
 pub(crate) mod layout;
 pub(crate) mod master;
+pub mod memory;
 pub(crate) mod model;
 pub(crate) mod operations;
 pub(crate) mod record;
+pub(crate) mod runner;
 pub(crate) mod worker;

@@ -132,7 +132,12 @@ impl StopSignals {
 
     /// Returns `true` if a signal has arrived since this value was created.
     pub fn has_arrived(&self) -> bool {
-        STOP_SIGNALS.load(Ordering::Relaxed) != self.earlier
+        self.count() > 0
+    }
+
+    /// Returns the number of signals that have arrived since this value was created.
+    pub fn count(&self) -> usize {
+        STOP_SIGNALS.load(Ordering::Relaxed).wrapping_sub(self.earlier)
     }
 }
 

@@ -1,8 +1,10 @@
 //! The format of the files in `cases/`.
 
+use crate::json_files;
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use xtask::build::languages::{self, Program};
 use xtask::build::workspace;
 
 /// A scenario that lists the calls of each client and the output that the client must produce.
@@ -15,7 +17,32 @@ pub(crate) struct Case {
     /// without a chroot refers to its root znode as `${root}`.
     #[serde(default = "default_chroot")]
     pub(crate) chroot: bool,
+    /// The languages that have what the case needs. The default is all of them.
+    pub(crate) languages: Option<Vec<String>>,
     pub(crate) steps: Vec<Step>,
+}
+
+/// A set of cases, with a driver of its own in each language.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Client,
+    Jobs,
+}
+
+impl Subject {
+    pub(crate) fn build_driver(self, language: &str) -> Result<Program> {
+        match self {
+            Subject::Client => languages::driver(language),
+            Subject::Jobs => languages::job_driver(language),
+        }
+    }
+
+    /// Loads the cases, sorted by file name.
+    pub(crate) fn load_cases(self) -> Result<Vec<Case>> {
+        let folder = if self == Subject::Jobs { "cases/jobs" } else { "cases" };
+        let files = json_files::read(&workspace::root().join("dev/conformance").join(folder))?;
+        Ok(files.into_iter().map(|(_, case)| case).collect())
+    }
 }
 
 fn default_chroot() -> bool {
@@ -63,6 +90,8 @@ pub(crate) enum Step {
         label: Option<String>,
         ok: Option<Value>,
         error: Option<Value>,
+        /// The languages in which the step is made, if their released behaviour differs.
+        languages: Option<Vec<String>>,
     },
     /// Makes a call without waiting. A later `Reply` step refers to the call by `label`.
     Send {
@@ -106,16 +135,17 @@ pub(crate) enum BurstLine {
     Event { op: usize, kind: String, path: String },
 }
 
-/// Loads all cases, sorted by file name.
-pub(crate) fn load_all() -> Result<Vec<Case>> {
-    let files = crate::json_files::read(&workspace::root().join("dev/conformance/cases"))?;
-    Ok(files.into_iter().map(|(_, case)| case).collect())
+/// Returns `true` if a case or a step that lists `languages` applies to `language`.
+pub(crate) fn applies_to(languages: Option<&Vec<String>>, language: &str) -> bool {
+    languages.is_none_or(|all| all.iter().any(|it| it == language))
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn every_case_file_parses() {
-        assert!(!super::load_all().unwrap().is_empty());
+        for subject in [super::Subject::Client, super::Subject::Jobs] {
+            assert!(!subject.load_cases().unwrap().is_empty());
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Runs the cases for each combination of language and server, and formats the results as a table.
 
-use crate::case::Case;
+use crate::case::{Case, Subject, applies_to};
 use crate::driver::Driver;
 use crate::runner::run_case;
 use std::fmt;
@@ -8,6 +8,7 @@ use xtask::build::languages::Program;
 
 /// A table of results with one row per case and one column per language and server.
 pub(crate) struct Matrix<'a> {
+    subject: Subject,
     cases: &'a [Case],
     /// The heading and the cells of each column.
     columns: Vec<(String, Vec<Cell>)>,
@@ -15,6 +16,8 @@ pub(crate) struct Matrix<'a> {
 
 enum Cell {
     Passed,
+    /// The language lacks a feature that the case needs.
+    NotApplicable,
     /// The case failed because of a known limitation of the server. The string describes the
     /// limitation.
     KnownGap(&'static str),
@@ -22,8 +25,8 @@ enum Cell {
 }
 
 impl<'a> Matrix<'a> {
-    pub(crate) fn new(cases: &'a [Case]) -> Matrix<'a> {
-        Matrix { cases, columns: Vec::new() }
+    pub(crate) fn new(subject: Subject, cases: &'a [Case]) -> Matrix<'a> {
+        Matrix { subject, cases, columns: Vec::new() }
     }
 
     /// Runs every case against the server at `address` and adds one column per driver.
@@ -31,7 +34,7 @@ impl<'a> Matrix<'a> {
         for driver in drivers {
             let heading = format!("{}/{server}", driver.language);
             eprintln!("running the cases for {heading}");
-            self.columns.push((heading, run_column(self.cases, driver, address)));
+            self.columns.push((heading, run_column(self.subject, self.cases, driver, address)));
         }
     }
 
@@ -54,8 +57,9 @@ impl<'a> Matrix<'a> {
     /// Returns the numbers of passed and failed cells. Known gaps count as passed.
     pub(crate) fn counts(&self) -> (usize, usize) {
         let cells = self.columns.iter().flat_map(|(_, cells)| cells);
-        let failed = cells.filter(|cell| matches!(cell, Cell::Failed(_))).count();
-        (self.columns.len() * self.cases.len() - failed, failed)
+        let cells = cells.filter(|cell| !matches!(cell, Cell::NotApplicable));
+        let failed = cells.clone().filter(|cell| matches!(cell, Cell::Failed(_))).count();
+        (cells.count() - failed, failed)
     }
 }
 
@@ -71,6 +75,7 @@ impl fmt::Display for Matrix<'_> {
             for (heading, cells) in &self.columns {
                 let (mark, detail) = match &cells[row] {
                     Cell::Passed => ("ok", None),
+                    Cell::NotApplicable => ("-", None),
                     Cell::KnownGap(reason) => ("gap", Some(*reason)),
                     Cell::Failed(error) => ("FAILED", Some(error.as_str())),
                 };
@@ -82,13 +87,17 @@ impl fmt::Display for Matrix<'_> {
     }
 }
 
-fn run_column(cases: &[Case], program: &Program, address: &str) -> Vec<Cell> {
+fn run_column(subject: Subject, cases: &[Case], program: &Program, address: &str) -> Vec<Cell> {
     let mut driver = Driver::start(program);
     let mut cells = Vec::new();
     for (index, case) in cases.iter().enumerate() {
-        let root = format!("/case-{}-{index}", program.language);
+        if !applies_to(case.languages.as_ref(), program.language) {
+            cells.push(Cell::NotApplicable);
+            continue;
+        }
+        let root = format!("/case-{subject:?}-{}-{index}", program.language);
         let result = match &mut driver {
-            Ok(driver) => run_case(driver, address, &root, case),
+            Ok(driver) => run_case((driver, program.language), address, &root, (subject, case)),
             Err(error) => Err(error.clone()),
         };
         if result.is_err() {

@@ -1,6 +1,6 @@
 //! Runs one case through one driver.
 
-use crate::case::{BurstLine, BurstOp, Case, Step};
+use crate::case::{BurstLine, BurstOp, Case, Step, Subject, applies_to};
 use crate::driver::Driver;
 use crate::pattern::{Bindings, expand, expand_text, matches};
 use pinfold_testkit::relay::Relay;
@@ -9,20 +9,25 @@ use std::collections::HashMap;
 
 /// Runs `case` against the server at `hosts`.
 ///
-/// `root` must be unique to this run. The runner creates that znode first and uses it as the
-/// clients' chroot.
+/// `root` must be unique to this run. It is the chroot of the clients, or the root of the App.
 ///
 /// # Errors
 /// Returns the number of the failed step, starting at 1, with the expected and actual output.
 pub(crate) fn run_case(
-    driver: &mut Driver,
+    (driver, language): (&mut Driver, &str),
     hosts: &str,
     root: &str,
-    case: &Case,
+    (subject, case): (Subject, &Case),
 ) -> Result<(), String> {
-    let mut runner = Runner::new(driver, hosts, root, case.chroot);
-    runner.create_root().map_err(|error| format!("cannot create {root}: {error}"))?;
+    let mut runner = Runner::new(driver, hosts, root, case.chroot && subject == Subject::Client);
+    if subject == Subject::Client {
+        runner.create_root().map_err(|error| format!("cannot create {root}: {error}"))?;
+    }
     for (index, step) in case.steps.iter().enumerate() {
+        if matches!(step, Step::Call { languages, .. } if !applies_to(languages.as_ref(), language))
+        {
+            continue;
+        }
         runner.step(step).map_err(|error| format!("step {}: {error}", index + 1))?;
     }
     runner.close_all()
@@ -81,7 +86,7 @@ impl<'a> Runner<'a> {
             Step::Hold {} => self.relay().map(|relay| relay.close()),
             Step::Release {} => self.relay().map(|relay| relay.open()),
             Step::State { client, state } => self.expect(client, &json!({"state": state})),
-            Step::Call { client, op, args, label, ok, error } => {
+            Step::Call { client, op, args, label, ok, error, .. } => {
                 let id = self.submit(client, op, args)?;
                 if let Some(label) = label {
                     self.labels.insert(label.clone(), id);
@@ -126,7 +131,7 @@ impl<'a> Runner<'a> {
         let name = format!("{}:{client}", self.root);
         self.clients.insert(client.to_owned(), name.clone());
         self.driver.send(&json!({
-            "do": "open", "client": name, "hosts": hosts,
+            "do": "open", "client": name, "hosts": hosts, "root": self.root,
             "session_timeout_ms": timeout, "auth": auth,
         }))?;
         self.expect(client, &json!({"state": "connected"}))

@@ -372,7 +372,9 @@ fn field_type(kind: Kind) -> &'static str {
         Kind::F64 => "number",
         Kind::BytesList => "readonly Buffer[]",
         Kind::IdentityList => "readonly Identity[]",
-        Kind::MultiOps | Kind::MultiResults | Kind::ReadOps | Kind::AuthList => "unknown",
+        Kind::MultiOps | Kind::MultiResults | Kind::ReadOps | Kind::AuthList | Kind::Template => {
+            "unknown"
+        }
     }
 }
 

@@ -510,6 +510,7 @@ fn kind_name(kind: Kind, nullable: bool) -> &'static str {
         Kind::AuthList => "tuple[tuple[str, bytes], ...]",
         Kind::Stat => "Stat",
         Kind::NullableStat => "Stat | None",
+        Kind::Template => "object",
     }
 }
 

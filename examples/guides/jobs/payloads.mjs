@@ -51,8 +51,7 @@ async function earliestSubmitMs() {
 export const sweep = app.task(
   "sweep",
   async () => {
-    // A listing can miss a job that is just being retried, so look twice.
-    const cutoffMs = Math.min(await earliestSubmitMs(), await earliestSubmitMs()) - DAY_MS;
+    const cutoffMs = (await earliestSubmitMs()) - DAY_MS;
     for (const name of await readdir(DIRECTORY)) {
       const file = join(DIRECTORY, name);
       if ((await stat(file)).mtimeMs < cutoffMs) await rm(file);

@@ -51,8 +51,7 @@ def earliest_submit() -> datetime:
 
 @app.task
 def sweep() -> None:
-    # A listing can miss a job that is just being retried, so look twice.
-    cutoff = min(earliest_submit(), earliest_submit()) - timedelta(days=1)
+    cutoff = earliest_submit() - timedelta(days=1)
     for file in DIRECTORY.iterdir():
         if file.stat().st_mtime < cutoff.timestamp():
             file.unlink()

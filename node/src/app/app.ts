@@ -3,7 +3,7 @@ import { optionFields } from "../client";
 import { PinfoldError } from "../error";
 import { runUntilSignal } from "../host/signals";
 import { SIGNAL } from "../inbox";
-import type { NativeValue } from "../native";
+import type { NativeTemplates, NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import * as record from "../record";
 import { CLIENT_DEFAULTS, type ClientOptions } from "../vocabulary";
@@ -26,26 +26,27 @@ import { checkJobOptions, checkSubmitTimeout, type JobOptions } from "./options"
 import type { SqlClient } from "./outbox/driver";
 import { type Outbox, Outboxes, type OutboxOptions } from "./outbox/outbox";
 import type { IfUntyped, Open } from "./parameters";
-import {
-  checkRetention,
-  expectedPeriods,
-  type Retention,
-  type RetentionOptions,
-} from "./retention";
+import { checkRetention, type Retention, type RetentionOptions } from "./retention";
 import type { RetryOn } from "./retry-on";
 import {
   type AddScheduleOptions,
-  checkRecurring,
-  type Declaration,
-  declare,
   SCHEDULE_NAMES,
   type ScheduleInfo,
   type TaskSchedule,
+  toSchedule,
   toScheduleInfo,
 } from "./schedule";
 import { type Conversions, type Serializer, toConversions } from "./serializer";
 import { type JobResult, type RemoteTask, type Route, submitter, type Task } from "./task";
-import { failureHandler, type Template, templates } from "./template";
+import {
+  checked,
+  checkHandler,
+  emitWarnings,
+  newTemplates,
+  passOptions,
+  type Template,
+  templates,
+} from "./template";
 import { type Manifest, startWorker } from "./worker";
 
 /** Options for `new App`. The inherited options configure the App's client. */
@@ -157,9 +158,12 @@ export class App {
   readonly #jobDefaults: JobOptions;
   /** The `taskDefaults` that only apply where a handler runs. */
   readonly #traitDefaults: Pick<TaskDefaults, keyof typeof TRAIT_NAMES>;
-  readonly #hasTaskDefaults: boolean;
   readonly #definitions = new Map<string, Definition>();
-  readonly #templates = new Map<string, Template>();
+  readonly #templates: NativeTemplates;
+  /** The template of each defined task, by each of its names. */
+  readonly #defined = new Map<string, Template>();
+  /** The templates of the tasks that have declared schedules. */
+  readonly #scheduled: Template[] = [];
   readonly #conversions: Conversions;
   readonly #hooks = new Hooks();
   readonly #outboxes: Outboxes;
@@ -176,20 +180,21 @@ export class App {
     if (hosts !== undefined) argument.text("options.hosts", hosts);
     // A child of `pinfold work` passes these options on without opening a client.
     optionFields("", client);
-    this.#retention = checkRetention({ keepResultsMs, keepFailedMs, maxResults });
+    const [retention, periods] = checkRetention({ keepResultsMs, keepFailedMs, maxResults });
+    this.#retention = retention;
     this.root = root;
-    this.connection = new Connection(root, { hosts, client }, expectedPeriods(given));
+    this.connection = new Connection(root, { hosts, client }, periods);
     this.#abilities = argument.texts("options.abilities", abilities);
     const defaults = checkJobOptions("options.taskDefaults", taskDefaults, TRAIT_NAMES);
     const { exclusive, submitOnce, retryOn, ...jobDefaults } = defaults;
     toTraits("options.taskDefaults", defaults);
     this.#traitDefaults = { exclusive, submitOnce, retryOn };
-    this.#hasTaskDefaults = Object.keys(jobDefaults).length > 0;
     this.#jobDefaults = {
       maxWaiting: argument.uint32("options.maxWaiting", maxWaiting),
       submitTimeoutMs: checkSubmitTimeout("options.submitTimeoutMs", submitTimeoutMs),
       ...jobDefaults,
     };
+    this.#templates = newTemplates("options.taskDefaults", this.#jobDefaults);
     this.#conversions = toConversions("options.serializer", serializer);
     this.#outboxes = new Outboxes(root, client.maxRequestBytes);
     onAppCreated(this);
@@ -228,21 +233,24 @@ export class App {
       }
     }
     const traits = toTraits(`${subject}: options`, { ...this.#traitDefaults, ...given });
-    const [route, jobOptions] = [this.#route(names), { ...this.#defaultsFor(names), ...own }];
-    const [{ connection, lookUp }, { submitsOnce }] = [route, traits];
-    const template = { name, connection, options: jobOptions, submitsOnce, lookUp };
-    failureHandler(template);
-    const schedules = ([schedule].flat() as TaskSchedule<Args>[]).map((one) =>
-      declare<Args>(names, one, jobOptions, template, this.#conversions),
-    );
-    this.#checkScheduleNames(schedules);
+    const route = this.#route(names);
+    const template = this.#template(names, own as JobOptions<never>, traits.submitsOnce);
+    const schedules = [schedule].flat().map((one) => toSchedule(template, one, this.#conversions));
+    if (schedules.length > 0) {
+      checked(`${subject}: `, () => template.native.declare(JSON.stringify(schedules)));
+      this.#scheduled.push(template);
+    }
+    template.native.define();
     for (const one of names) {
-      const declared = one === name ? schedules : [];
-      this.#definitions.set(one, new Definition(one, handler as Handler, declared, traits, route));
-      this.#templates.set(one, template);
+      this.#definitions.set(one, new Definition(one, handler as Handler, traits, route));
+      this.#defined.set(one, template);
     }
     const call = (...args: Args): Returned => runDirectly(name, args, () => handler(...args));
-    const methods = submitter(route, jobOptions, this.#definitions.get(name));
+    const methods = submitter<Args, JobResult<Returned>>(
+      route,
+      template,
+      this.#definitions.get(name),
+    );
     const task = Object.defineProperties(call, Object.getOwnPropertyDescriptors(methods));
     return task as Task<Args, Returned>;
   }
@@ -258,7 +266,7 @@ export class App {
     options?: JobOptions<Parameters<Signature>>,
   ): RemoteTask<Parameters<Signature>, JobResult<ReturnType<Signature>>> {
     const defaults = checkJobOptions(`${checkName(name)}: options`, options);
-    return submitter(this.#route([name]), { ...this.#defaultsFor([name]), ...defaults });
+    return submitter(this.#route([name]), this.#template([name], defaults as JobOptions<never>));
   }
 
   /**
@@ -347,24 +355,18 @@ export class App {
     );
     const template =
       typeof task === "string"
-        ? (this.#templates.get(task) ?? templates.get(this.remote(task).submit))
+        ? (this.#defined.get(task) ?? templates.get(this.remote(task).submit))
         : templates.get(task?.submit);
     if (!template) throw argument.invalid(`${subject}: task must be a task or its name`);
     if (template.connection.root !== this.root) {
       throw argument.invalid(`${subject}: ${template.name} is a task of another App`);
     }
-    checkRecurring(subject, template);
-    const jobOptions = template.options as JobOptions;
-    const schedule = declare(
-      [template.name],
-      { ...timing, name },
-      jobOptions,
-      template,
-      this.#conversions,
-    );
+    checkHandler(template);
+    const schedule = JSON.stringify(toSchedule(template, { ...timing, name }, this.#conversions));
+    const args = [checked("", () => template.native.addedSchedule(schedule))];
+    emitWarnings(template.app);
     this.#definitions.get(template.name)?.checkCount(timing.args ?? []);
-    this.#checkUndeclared(name);
-    const args = [JSON.stringify(schedule)];
+    checked("", () => this.#templates.checkUndeclared(name));
     return this.connection.endpoint.request("schedule_add_undeclared", args, record.done, {
       signal,
     });
@@ -382,7 +384,7 @@ export class App {
       record.truth,
       options,
     );
-    if (!existed) this.#checkUndeclared(name);
+    if (!existed) checked("", () => this.#templates.checkUndeclared(name));
     return existed;
   }
 
@@ -481,7 +483,8 @@ export class App {
     const settings = { retention: this.#retention, abilities: this.#abilities };
     // This is no copy, because a lifespan may still declare an outbox.
     const outboxes = this.#outboxes.all;
-    return { root: this.root, ...settings, definitions, hooks: this.#hooks, outboxes };
+    const schedules = (): string => this.#declaredSchedules();
+    return { root: this.root, ...settings, definitions, schedules, hooks: this.#hooks, outboxes };
   }
 
   #toPage({ state, task, after, limit = PAGE, newestFirst = false }: JobQuery): Page {
@@ -507,46 +510,27 @@ export class App {
       conversions: this.#conversions,
       outboxes: this.#outboxes,
       names,
-      lookUp: this.#lookUp,
     };
   }
 
-  readonly #lookUp = (name: string): Template | undefined => {
-    const defined = this.#templates.get(name);
-    if (defined || !name || !this.#hasTaskDefaults) return defined;
-    const [{ connection }, options] = [this, this.#defaultsFor([name])];
-    return { name, connection, options, submitsOnce: false, lookUp: this.#lookUp };
-  };
-
-  /** Returns the default job options of the task with these names. */
-  #defaultsFor(names: readonly string[]): JobOptions {
-    const { onFailure, ...others } = this.#jobDefaults;
-    const handler = typeof onFailure === "object" ? onFailure.name : onFailure;
-    // The task that handles all failures must not receive its own.
-    return handler !== undefined && names.includes(handler) ? others : this.#jobDefaults;
+  /**
+   * Returns the template of the task with these names, whose `own` options override the defaults.
+   */
+  #template(names: Route["names"], own: JobOptions<never>, submitOnce?: boolean): Template {
+    const [[name], app, { onFailure: _, ...exempt }] = [names, this.#templates, this.#jobDefaults];
+    const stored = { ...own, submitOnce };
+    const native = passOptions(`${checkName(name)}: options`, stored, (...args) =>
+      app.template(names, ...args),
+    );
+    const options = { ...(native.hasOnFailure() ? this.#jobDefaults : exempt), ...own };
+    return { name, connection: this.connection, app, native, options };
   }
 
-  /** Rejects the name of a declaration, which the core only knows once a worker has started. */
-  #checkUndeclared(name: string): void {
-    for (const { subject, schedules } of this.#definitions.values()) {
-      if (!schedules.some((it) => it.name === name)) continue;
-      throw argument.invalid(
-        `schedule ${JSON.stringify(name)} is declared in the code of ${subject}; ` +
-          "change or delete the declaration and restart the workers, or use another name",
-      );
-    }
-  }
-
-  #checkScheduleNames(added: readonly Declaration[]): void {
-    const existing = [...this.#definitions.values()].flatMap(({ schedules }) => schedules);
-    const names = new Set<string>();
-    for (const { name } of [...existing, ...added]) {
-      if (names.has(name)) {
-        const quoted = JSON.stringify(name);
-        throw argument.invalid(`schedule ${quoted} is declared twice; give each one its own name`);
-      }
-      names.add(name);
-    }
+  #declaredSchedules(): string {
+    for (const template of this.#scheduled) checkHandler(template);
+    const schedules = checked("", () => this.#templates.schedules());
+    emitWarnings(this.#templates);
+    return schedules;
   }
 }
 

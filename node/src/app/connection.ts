@@ -47,12 +47,12 @@ export class Connection {
   /** The queue of a test that uses no server. It receives every job. */
   testQueue: TestQueue | undefined;
   /** The App's retention periods, which each session compares with those of the workers. */
-  readonly #periods: readonly bigint[] | undefined;
+  readonly #periods: readonly number[] | undefined;
   readonly #token = Symbol("connection");
   readonly #submits = new Set<Promise<unknown>>();
   #latest: Session | undefined;
 
-  constructor(root: string, configured: Target, periods?: readonly bigint[]) {
+  constructor(root: string, configured: Target, periods?: readonly number[]) {
     this.#periods = periods;
     this.root = root;
     this.configured = configured;

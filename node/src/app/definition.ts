@@ -4,7 +4,6 @@ import * as argument from "../argument";
 import type { Connection } from "./connection";
 import { maxArguments } from "./parameters";
 import { type Predicate, toPredicate } from "./retry-on";
-import type { Declaration } from "./schedule";
 import type { Conversions } from "./serializer";
 import type { Route } from "./task";
 
@@ -36,7 +35,6 @@ export class Definition {
   /** The current name of the task, if `name` is a former one. */
   readonly aliasOf: string | undefined;
   readonly handler: Handler;
-  readonly schedules: readonly Declaration[];
   /** Whether a child of `pinfold work` runs no other task at the same time. */
   readonly isExclusive: boolean;
   /** Whether each attempt finds the jobs that an earlier one has submitted. */
@@ -50,7 +48,6 @@ export class Definition {
   constructor(
     name: string,
     handler: Handler,
-    schedules: Declaration[],
     { isExclusive, submitsOnce, retryOn }: Traits,
     { conversions, connection, names }: Route,
   ) {
@@ -58,7 +55,6 @@ export class Definition {
     this.subject = `task ${JSON.stringify(name)}`;
     this.aliasOf = name === names[0] ? undefined : names[0];
     this.handler = handler;
-    this.schedules = schedules;
     this.isExclusive = isExclusive;
     this.submitsOnce = submitsOnce;
     this.retryOn = retryOn;

@@ -33,6 +33,13 @@ const CANCEL_NAMES = { workflow: 1, signal: 1 };
 
 const fields = (value: NativeValue): unknown[] => value;
 
+/** The fields of the core's description of a job that say why it has failed. */
+type FailedJob = Pick<DeadLetter, "name" | "cause" | "reason" | "trace"> & {
+  readonly id: string;
+  readonly attempts: number;
+  readonly error_type: string;
+};
+
 /** The error for a job that failed permanently. Its `stack` ends with the handler's stack. */
 export class JobFailedError extends PinfoldError {
   declare readonly cause: DeadLetter["cause"];
@@ -44,8 +51,9 @@ export class JobFailedError extends PinfoldError {
   readonly trace: string;
 
   /** @internal */
-  constructor(letter: DeadLetter, errorType: string, path: string | null) {
-    const { task, name, attempt, cause, reason, trace } = letter;
+  constructor(job: FailedJob, path: string | null) {
+    const { id: task, name, attempts, cause, reason, error_type: errorType, trace } = job;
+    const attempt = Math.max(attempts, 1);
     const what = cause === "cancelled" ? "was cancelled" : `failed in attempt ${attempt}`;
     const message = `job ${task}${name && ` (${name})`} ${what}${reason && `: ${reason}`}`;
     super("TASK_FAILED", message, { path }, { cause });
@@ -294,14 +302,12 @@ export class Job<Result = unknown> {
     } catch (error) {
       if (hasCode(error, "NO_NODE")) throw this.#missing();
       if (!hasCode(error, "TASK_FAILED")) throw error;
-      const [operation, args] = ["task_queue_dead_letters_of", [[this.id]]];
-      const [[letter], [, description]] = await Promise.all([
-        this.#connection.request(operation, args, record.deadLetters, { signal }),
-        this.#request("task_queue_job", fields, { signal }),
-      ]);
-      // The dead letter may have been replayed or deleted in the meantime.
-      if (!letter || description === null) throw error;
-      throw new JobFailedError(letter, JSON.parse(description as string).error_type, error.path);
+      // A cancelled job has no dead letter until its handler has ended.
+      const [, description] = await this.#request("task_queue_job", fields, { signal });
+      const job = JSON.parse((description as string | null) ?? "{}");
+      // The job may have been retried or deleted in the meantime.
+      if (job.state !== "failed" && job.state !== "cancelled") throw error;
+      throw new JobFailedError(job, error.path);
     }
   }
 

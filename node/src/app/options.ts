@@ -1,25 +1,28 @@
-// The options of an App's tasks, and their translation into the options of a `TaskQueue`.
+// The options of an App's tasks, and the conversion of their types for the core.
 
 import { types } from "node:util";
 import * as argument from "../argument";
-import { PinfoldError } from "../error";
-import { native } from "../native";
-import { submitOptions } from "../recipes/tasks/queue";
 import { SUBMIT_OPTIONS, type SubmitOptions } from "../vocabulary";
 import type { Job } from "./job";
 import type { JobFailure } from "./job-failure";
 import { sourceOf } from "./output";
-import { toKeepResultMs } from "./retention";
 
 /** A key, or a function that computes it from the arguments of the task. */
 export type TaskKey<Args extends unknown[]> = string | ((...args: Args) => string);
 
+/** The options besides `key` that can be functions. */
+type OtherKey = Extract<keyof SubmitOptions, `${string}Key`>;
+type OtherKeys<Args extends unknown[]> = {
+  readonly [Name in OtherKey]?: TaskKey<Args> | undefined;
+};
+
 /** The options of a job. A task defines their defaults, and `Task.options` overrides them. */
 export interface JobOptions<Args extends unknown[] = unknown[]>
   extends Omit<
-    SubmitOptions,
-    "name" | "startToCloseMs" | "key" | "limitKey" | "keepResultMs" | "after" | "onFailure"
-  > {
+      SubmitOptions,
+      "name" | "startToCloseMs" | "key" | OtherKey | "keepResultMs" | "after" | "onFailure"
+    >,
+    OtherKeys<Args> {
   /** The number of attempts before the job fails, or `Infinity` for no limit. Default: 3. */
   readonly maxAttempts?: number | undefined;
   /**
@@ -72,22 +75,16 @@ export interface DatedCallOptions<Args extends unknown[] = unknown[]>
 const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;
 const JOB_OPTIONS = { ...SHARED_OPTIONS, timeLimitMs: TIME_LIMIT, submitTimeoutMs: TIME_LIMIT };
 
+/** The name in the API table of each option that is stored with a job. */
+const TABLE_NAMES = new Map([
+  ...[...Object.keys(SHARED_OPTIONS), "submitOnce"].map(
+    (name) => [name, name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)] as const,
+  ),
+  ["timeLimitMs", "start_to_close_ms"],
+]);
+
 /** @internal The limit that the core stores for `maxAttempts: Infinity`. */
 export const UNLIMITED_ATTEMPTS = 2 ** 32 - 1;
-
-function toMaxAttempts({ maxAttempts }: Pick<JobOptions, "maxAttempts">): number | undefined {
-  return maxAttempts === Infinity ? UNLIMITED_ATTEMPTS : maxAttempts;
-}
-
-/** The options whose values are checked where they are given. `submit` checks the others. */
-const CHECKED_EARLY = ["keyUntil", "backoffJitter"] as const;
-
-/** @internal Returns why the core accepts no job with these options, if that is the case. */
-export function findProblem(options: SubmitOptions, isScheduled: boolean): string | undefined {
-  const args = ["/", Buffer.alloc(0), ...submitOptions(options)];
-  const error = native.checkTaskDefinition(isScheduled, args);
-  return error ? PinfoldError.fromNative(error).message : undefined;
-}
 
 /** @internal Rounds milliseconds up to an integer. The caller checks invalid values. */
 export function roundUp(value: unknown): unknown {
@@ -109,7 +106,7 @@ function toWhole([name, value]: [string, unknown]): [string, unknown] {
 }
 
 /**
- * @internal Checks the names and types of job options, and returns those that are defined.
+ * @internal Checks the names of job options, and returns those that are defined.
  * `otherNames` lists further options that the caller checks.
  */
 export function checkJobOptions<Options extends object>(
@@ -124,84 +121,40 @@ export function checkJobOptions<Options extends object>(
     );
   }
   const given = Object.entries(argument.options<object>(subject, options, names));
-  const defined = given.filter(([, value]) => value !== undefined).map(toWhole);
-  const isComputedKey = ([name, value]: [string, unknown]): boolean =>
-    (name === "key" || name === "limitKey") && typeof value === "function";
-  const plain: JobOptions = Object.fromEntries(defined.filter((entry) => !isComputedKey(entry)));
-  const keepResultMs = toKeepResultMs(`${subject}.keepResultMs`, plain.keepResultMs);
-  argument.inOrder(
-    `${subject}.`,
-    { ...plain, keepResultMs, maxAttempts: toMaxAttempts(plain), ...toLinks(`${subject}.`, plain) },
-    JOB_OPTIONS,
-  );
-  for (const name of CHECKED_EARLY) {
-    const problem = plain[name] !== undefined && findProblem({ [name]: plain[name] }, false);
-    // The core's message starts with its own name for the option.
-    if (problem) throw argument.invalid(problem.replace(/^\w+/, () => `${subject}.${name}`));
-  }
-  if ((plain.timeLimitMs ?? 0) < 0) {
-    throw argument.invalid(`${subject}.timeLimitMs must not be negative`);
-  }
-  checkSubmitTimeout(`${subject}.submitTimeoutMs`, plain.submitTimeoutMs);
-  return Object.fromEntries(defined) as Partial<Options>;
+  const defined = Object.fromEntries(given.filter(([, value]) => value !== undefined).map(toWhole));
+  checkSubmitTimeout(`${subject}.submitTimeoutMs`, defined.submitTimeoutMs);
+  return defined as Partial<Options>;
 }
 
-/** Replaces the jobs and the task in the options that name others with their IDs and its name. */
-function toLinks(
-  prefix: string,
-  { after, onFailure }: Pick<JobOptions, "after" | "onFailure">,
-): Pick<SubmitOptions, "after" | "onFailure"> {
-  const toId = (job: unknown, index: number): string => {
-    const id = typeof job === "string" || sourceOf(job) ? job : (job as Job | null)?.id;
-    if (typeof id === "string") return id;
-    throw argument.invalid(`${prefix}after[${index}] must be a job or its ID`);
-  };
-  const isTask = typeof onFailure !== "string" && typeof onFailure?.submit === "function";
-  if (onFailure !== undefined && !isTask && typeof onFailure !== "string") {
+/** @internal Checks the types of the options that a job stores, and returns them as JSON. */
+export function toTable(subject: string, options: object): string {
+  const table: Record<string, unknown> = {};
+  for (const [name, value] of Object.entries(options)) {
+    const tableName = TABLE_NAMES.get(name);
+    if (tableName && value !== undefined) table[tableName] = toStored(`${subject}.`, name, value);
+  }
+  return JSON.stringify(table);
+}
+
+/** Converts an option to the value that the core's template takes. */
+function toStored(prefix: string, name: string, value: unknown): unknown {
+  if (typeof value === "function" && /^key$|Key$/.test(name)) return true;
+  if (value === Infinity && (name === "maxAttempts" || name === "keepResultMs")) return "inf";
+  if (name === "submitOnce" || (value === false && name === "keepResultMs")) return value;
+  if (name === "after") {
+    return argument.list(`${prefix}after`, value).map((job, index) => {
+      const id = typeof job === "string" || sourceOf(job) ? job : (job as Job | null)?.id;
+      if (typeof id === "string") return argument.text(`${prefix}after[${index}]`, id);
+      throw argument.invalid(`${prefix}after[${index}] must be a job or its ID`);
+    });
+  }
+  if (name === "onFailure" && typeof value !== "string") {
+    const task = value as Exclude<JobOptions["onFailure"], string> | null;
+    if (typeof task?.submit === "function") return argument.text(`${prefix}${name}`, task.name);
     throw argument.invalid(`${prefix}onFailure must be a task or its name`);
   }
-  return {
-    after: after === undefined ? after : argument.list(`${prefix}after`, after).map(toId),
-    onFailure: typeof onFailure === "string" ? onFailure : onFailure?.name,
-  };
-}
-
-/** @internal Returns the submit options for one call of the task `name`. */
-export function toSubmitOptions<Args extends unknown[]>(
-  name: string,
-  {
-    timeLimitMs,
-    key,
-    limitKey,
-    keepResultMs: keep,
-    submitTimeoutMs: _forCaller,
-    ...shared
-  }: CallOptions<Args>,
-  args: Args,
-): SubmitOptions {
-  const compute = (option: string, given: TaskKey<Args> | undefined): string | undefined => {
-    if (typeof given !== "function") return given;
-    const subject = `the result of the ${option} function of task ${JSON.stringify(name)}`;
-    const computed = argument.text(subject, given(...args));
-    // The queue would take an empty key for none, and silently drop the guarantee.
-    if (computed === "") throw argument.invalid(`${subject} must not be empty`);
-    return computed;
-  };
-  const ownKey = compute("key", key);
-  const keys = {
-    key: ownKey && native.jobKey(name, ownKey),
-    limitKey: compute("limitKey", limitKey),
-  };
-  const keepResultMs = toKeepResultMs("keepResultMs", keep);
-  const own = { ...keys, ...toLinks("", shared), keepResultMs, name, startToCloseMs: timeLimitMs };
-  return { ...shared, ...own, maxAttempts: toMaxAttempts(shared) } as SubmitOptions;
-}
-
-/** @internal Converts options to JSON values under the snake_case names of the API table. */
-export function toTableNames(options: object): Record<string, unknown> {
-  const entries = Object.entries(options).map(([name, value]) => [
-    name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
-    typeof value === "bigint" ? Number(value) : value,
-  ]);
-  return Object.fromEntries(entries);
+  const type = JOB_OPTIONS[name as keyof typeof JOB_OPTIONS];
+  const [checked] = argument.inOrder(prefix, { [name]: value }, { [name]: type });
+  if (type.kind === "Properties") return Object.fromEntries(checked as [string, string][]);
+  return typeof checked === "bigint" ? Number(checked) : checked;
 }

@@ -1,6 +1,8 @@
 // How long an App keeps its finished jobs, and how many.
 
 import * as argument from "../argument";
+import { native } from "../native";
+import { checked } from "./template";
 
 /** The options of an App that limit its finished jobs. */
 export interface RetentionOptions {
@@ -12,43 +14,29 @@ export interface RetentionOptions {
   readonly maxResults?: number | undefined;
 }
 
-/** @internal The limits that an App's masters enforce. 0 means no limit. */
+/** @internal The limits that an App's masters enforce, by their names in the core. */
 export interface Retention {
-  readonly keepResultsMs: number;
-  readonly keepFailedMs: number;
-  readonly maxResults: number;
+  readonly keep_results_ms: number;
+  readonly keep_failed_ms: number;
+  readonly max_results: number;
 }
 
-const DAY_MS = 86_400_000;
-
-/** @internal Checks the options of an App, and applies the defaults. */
-export function checkRetention(options: RetentionOptions): Retention {
-  const { keepResultsMs = DAY_MS, keepFailedMs = 0, maxResults = 0 } = options;
-  return {
-    keepResultsMs: period("options.keepResultsMs", keepResultsMs),
-    keepFailedMs: period("options.keepFailedMs", keepFailedMs),
-    maxResults: argument.uint32("options.maxResults", maxResults),
-  };
-}
-
-/** @internal Returns the periods that the workers must keep jobs for, if the App has set any. */
-export function expectedPeriods(options: RetentionOptions): readonly bigint[] | undefined {
-  const periods = [options.keepResultsMs, options.keepFailedMs];
-  // No master keeps a job for less than 1 ms.
-  return periods.some((ms) => ms !== undefined) ? periods.map((ms) => BigInt(ms ?? 1)) : undefined;
-}
-
-function period(name: string, value: unknown): number {
-  if (argument.int64(name, value) < 0n) throw argument.invalid(`${name} must not be negative`);
-  return Number(value);
-}
-
-/** @internal Checks the job option `keepResultMs`, and converts it to that of a `TaskQueue`. */
-export function toKeepResultMs(name: string, value: unknown): number | undefined {
-  if (value === undefined) return undefined;
-  if (value === false) return 1;
-  if (value === Number.POSITIVE_INFINITY) return Number.MAX_SAFE_INTEGER;
-  // The App's `keepResultsMs: 0` means forever, so 0 could be meant either way.
-  if (period(name, value) > 0) return Number(value);
-  throw argument.invalid(`${name} must not be 0; use false for no result, or Infinity to keep it`);
+/**
+ * @internal Checks the options of an App. Returns its limits, and the periods that the workers must
+ * keep jobs for if the App has set any.
+ */
+export function checkRetention(options: RetentionOptions): [Retention, number[] | undefined] {
+  const convert = (
+    name: keyof RetentionOptions,
+    check: typeof argument.uint32 | typeof argument.int64,
+  ) => (options[name] === undefined ? undefined : Number(check(`options.${name}`, options[name])));
+  const given = JSON.stringify({
+    keep_results_ms: convert("keepResultsMs", argument.int64),
+    keep_failed_ms: convert("keepFailedMs", argument.int64),
+    max_results: convert("maxResults", argument.uint32),
+  });
+  const { expected, ...limits } = JSON.parse(
+    checked("options.", () => native.NativeTemplates.retention(given)),
+  );
+  return [limits, expected ?? undefined];
 }

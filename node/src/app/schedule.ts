@@ -4,9 +4,9 @@ import * as argument from "../argument";
 import type { WaitOptions } from "../recipes/hold";
 import { MISSED_TIMES_VALUES, type MissedTimes } from "../vocabulary";
 import { toArguments } from "./info";
-import { findProblem, type JobOptions, roundUp, toSubmitOptions, toTableNames } from "./options";
+import { roundUp } from "./options";
 import type { Conversions } from "./serializer";
-import { appOptions, type Template } from "./template";
+import { computeKeys, type Template } from "./template";
 import { encodeCall } from "./values";
 
 /** When a schedule is due. Set either `cron` or `everyMs`. */
@@ -57,71 +57,33 @@ export interface ScheduleInfo {
   readonly nextAt: Date | null;
 }
 
-/** @internal A schedule in the JSON form that the core and `pinfold work` accept. */
-export interface Declaration {
-  readonly name: string;
-  readonly [field: string]: unknown;
-}
-
 /** @internal The options of a schedule, apart from its name. */
 export const SCHEDULE_NAMES = { cron: 1, zone: 1, everyMs: 1, missed: 1, skipOverlap: 1, args: 1 };
 const NAMES = { name: 1, ...SCHEDULE_NAMES };
 
-/** The options that describe a single submission, and so do not apply to scheduled jobs. */
-const SINGLE_USE = ["key", "keyUntil", "replace", "delayMs", "notBeforeMs"] as const;
-
-/** @internal Validates a schedule of `task`. The core checks its timing when it is stored. */
-export function declare<Args extends unknown[]>(
-  [task, ...aliases]: readonly [string, ...string[]],
-  schedule: ScheduleTiming & { readonly args?: Args | undefined },
-  options: JobOptions<Args>,
+/** @internal Checks the types of a schedule of a task, and returns its form for the core. */
+export function toSchedule(
   template: Template,
+  schedule: ScheduleTiming & { readonly args?: readonly unknown[] | undefined },
   conversions: Conversions,
-): Declaration {
-  const subject = `task ${JSON.stringify(task)}: schedule`;
+): object {
+  const subject = `task ${JSON.stringify(template.name)}: schedule`;
   const given = argument.options(subject, schedule, NAMES);
-  const { name = task, cron, zone, missed = "once", skipOverlap = false } = given;
+  const { name = template.name, cron, zone = "", missed = "once", skipOverlap = false } = given;
   const everyMs = roundUp(given.everyMs);
-  const isCron = cron !== undefined;
-  if (isCron === (everyMs !== undefined) || (!isCron && zone !== undefined)) {
-    throw argument.invalid(`${subject} needs either cron (with an optional zone) or everyMs`);
-  }
-  if (isCron && argument.text(`${subject}.cron`, cron) === "") {
-    throw argument.invalid(`${subject}.cron must not be empty`);
-  }
-  if (!isCron && argument.int64(`${subject}.everyMs`, everyMs) <= 0n) {
-    throw argument.invalid(`${subject}.everyMs must be positive, not ${everyMs}`);
-  }
   argument.member(`${subject}.missed`, missed, MISSED_TIMES_VALUES);
-  const args = argument.list(`${subject}.args`, given.args ?? []) as Args;
-  const recurring: JobOptions<Args> & Record<string, unknown> = { ...options };
-  for (const option of ["signal", ...SINGLE_USE] as string[]) delete recurring[option];
-  const submitted = toSubmitOptions(task, recurring, args);
-  const problem = findProblem({ after: submitted.after }, true);
-  if (problem) throw argument.invalid(`${subject}: ${problem}`);
+  const args = argument.list(`${subject}.args`, given.args ?? []);
   return {
-    ...toTableNames({ cron, everyMs, missed }),
     name: argument.text(`${subject}.name`, name),
-    zone: argument.text(`${subject}.zone`, zone ?? ""),
+    cron: cron === undefined ? cron : argument.text(`${subject}.cron`, cron),
+    zone: argument.text(`${subject}.zone`, zone),
+    every_ms:
+      everyMs === undefined ? everyMs : Number(argument.int64(`${subject}.everyMs`, everyMs)),
+    missed,
     skip_overlap: argument.bool(`${subject}.skipOverlap`, skipOverlap),
-    task,
-    former_names: name === task ? aliases : [],
-    payload: encodeCall(task, args, conversions),
-    // The task that `onFailure` names may be defined later.
-    get options() {
-      return { ...toTableNames(submitted), ...appOptions(template) };
-    },
+    payload: encodeCall(template.name, args, conversions),
+    keys: computeKeys(template, template.native.scheduledFunctions(), args),
   };
-}
-
-/**
- * @internal Rejects the options of `Task.options` that a schedule cannot honour. Those of the
- * definition also serve its other jobs, so `declare` only leaves them out.
- */
-export function checkRecurring(subject: string, { name, options, lookUp }: Template): void {
-  const defined = lookUp(name)?.options;
-  const option = SINGLE_USE.find((it) => options[it] && options[it] !== defined?.[it]);
-  if (option) throw argument.invalid(`${subject}: the jobs of a schedule cannot have ${option}`);
 }
 
 /** @internal Converts the description and the payload that the core returns for a schedule. */

@@ -5,26 +5,26 @@ import type { Client } from "../client";
 import { PinfoldError } from "../error";
 import { within } from "../host/timeout";
 import { cancelled, SIGNAL } from "../inbox";
-import type { NativeValue } from "../native";
-import { submitOptions, TaskQueue } from "../recipes/tasks/queue";
-import type { SubmitOptions } from "../vocabulary";
+import type { NativeCallReceipts, NativeValue } from "../native";
 import type { Connection } from "./connection";
 import type { Definition } from "./definition";
 import type { Hooks, SubmitListener } from "./hooks";
 import { checkOrigin, Job } from "./job";
 import { storeOnce } from "./once";
-import {
-  type CallOptions,
-  checkJobOptions,
-  type DatedCallOptions,
-  toSubmitOptions,
-} from "./options";
+import { type CallOptions, checkJobOptions, type DatedCallOptions } from "./options";
 import { checkClient, isInSynchronousTransaction, type SqlClient } from "./outbox/driver";
 import type { Outboxes } from "./outbox/outbox";
 import { encodeInputs, type Input } from "./output";
 import type { Conversions } from "./serializer";
 import { management, type TaskManagement } from "./task-management";
-import { appOptions, failureHandler, type Template, templates } from "./template";
+import {
+  checkHandler,
+  computeKeys,
+  emitWarnings,
+  passOptions,
+  type Template,
+  templates,
+} from "./template";
 import { encodeCall } from "./values";
 
 /** The result of a job whose handler returns `Returned`. JSON has null in place of undefined. */
@@ -76,7 +76,10 @@ export interface Call {
   readonly payload: string;
   /** The outputs among the arguments. */
   readonly inputs: readonly Input[];
-  readonly options: SubmitOptions;
+  /** The results of the options that are functions. */
+  readonly keys: readonly string[];
+  /** The metadata, if hooks have seen it. */
+  readonly metadata?: Readonly<Record<string, string>>;
 }
 
 /** @internal What a task needs to submit and find its jobs, apart from their options. */
@@ -87,15 +90,15 @@ export interface Route {
   readonly outboxes: Outboxes;
   /** The name of the task, followed by its aliases. */
   readonly names: readonly [string, ...string[]];
-  readonly lookUp: Template["lookUp"];
 }
 
 /** @internal Calls of one task that are stored together. */
 export interface Batch {
+  readonly template: Template;
   readonly calls: readonly Call[];
   /** One name for each call, or none unless the caller is a task with `submitOnce`. */
   readonly receipts: readonly string[];
-  readonly appOptions: object | undefined;
+  readonly isMany: boolean;
 }
 
 /** @internal The job of one call, and whether it existed before the call. */
@@ -104,28 +107,28 @@ export type Submitted = readonly [id: string, existed: boolean];
 /** @internal Returns a task that submits jobs. Its methods do not depend on `this`. */
 export function submitter<Args extends unknown[], Result>(
   route: Route,
-  defaults: CallOptions<Args>,
+  template: Template,
   definition?: Definition,
 ): RemoteTask<Args, Result> {
-  const { connection, hooks, conversions, names, lookUp } = route;
-  const [name] = names;
-  const submitsOnce = definition?.submitsOnce ?? false;
-  const template: Template = { name, connection, options: defaults, submitsOnce, lookUp };
-  failureHandler(template);
+  const { connection, hooks, conversions, names } = route;
+  const { name, options: defaults } = template;
+  if (defaults.onFailure) emitWarnings(template.app);
   const timeoutMs = defaults.submitTimeoutMs;
   const subject = `task ${JSON.stringify(name)}`;
   const after = (defaults.after ?? []).filter((job) => job instanceof Job);
-  const hasKeyFunction = [defaults.key, defaults.limitKey].some((it) => typeof it === "function");
-  let shared: SubmitOptions | undefined;
+  const functions = template.native.functions();
   const prepare = (args: Args, listeners: SubmitListener[]): Call => {
     definition?.checkCount(args);
     const inputs: Input[] = [];
     const payload = encodeCall(name, args, conversions, inputs);
-    const options = shared ?? toSubmitOptions(name, defaults, args);
-    if (!hasKeyFunction) shared = options;
-    if (hooks.onSubmit.length === 0) return { payload, inputs, options };
-    const metadata = hooks.metadataOf(name, options.metadata, listeners);
-    return { payload, inputs, options: { ...options, metadata } };
+    const keys = computeKeys(template, functions, args);
+    if (hooks.onSubmit.length === 0) return { payload, inputs, keys };
+    return {
+      payload,
+      inputs,
+      keys,
+      metadata: hooks.metadataOf(name, defaults.metadata, listeners),
+    };
   };
   // The queue does not say which task has the invalid option or the oversized payload.
   const rethrow = (error: unknown): never => {
@@ -139,15 +142,14 @@ export function submitter<Args extends unknown[], Result>(
   ): Promise<Job<Result>[]> => {
     for (const job of awaited) if (job.isUnchecked) await job.checkTask({ signal });
     try {
-      const jobs = await connection.use((client) =>
-        submitBatch(client, connection.root, batch, signal),
-      );
+      const jobs = await connection.use((client) => submitBatch(client, batch, signal));
       return jobs.map(([id, existed]) => new Job(connection, id, conversions, [], existed));
     } catch (error) {
       return rethrow(error);
     }
   };
   const awaitedBy = (batch: Batch): Set<Job> => {
+    checkHandler(template);
     const awaited = new Set(after);
     for (const { inputs } of batch.calls) for (const { job } of inputs) awaited.add(job);
     for (const job of awaited) checkOrigin(subject, job, connection);
@@ -167,27 +169,34 @@ export function submitter<Args extends unknown[], Result>(
     const message = `cannot submit ${subject}: the servers did not respond within ${timeoutMs} ms`;
     throw new PinfoldError("TIMEOUT", message, { outcome: "maybe_applied" });
   };
-  const submitAll = (list: readonly Args[]): Promise<Job<Result>[]> =>
-    hooks.reportSubmit((listeners) => {
+  const submitAll = (list: readonly Args[], isMany: boolean): Promise<Job<Result>[]> => {
+    const submitted = hooks.reportSubmit((listeners) => {
       const calls = list.map((args) => prepare(args, listeners));
-      return storeOnce(connection, calls, async (receipts) =>
-        send({ calls, receipts, appOptions: appOptions(template) }),
-      );
+      const take = (attempt: NativeCallReceipts): string[] => {
+        const taken = attempt.take(submitArguments({ template, calls, receipts: [], isMany }));
+        return Array.isArray(taken) ? rethrow(PinfoldError.fromNative(taken)) : taken.receipts;
+      };
+      return storeOnce(connection, take, (receipts) => send({ template, calls, receipts, isMany }));
     });
+    const mayWarn = isMany || defaults.onFailure;
+    return mayWarn ? submitted.finally(() => emitWarnings(template.app)) : submitted;
+  };
   const submit = async (...args: Args): Promise<Job<Result>> =>
-    (await submitAll([args]))[0] as Job<Result>;
+    (await submitAll([args], false))[0] as Job<Result>;
   /** Inserts a row. Unless it has to ask a server first, it throws during the call. */
   const insert = (client: SqlClient, call: Call): unknown => {
-    const batch = { calls: [call], receipts: [], appOptions: appOptions(template) };
+    const batch = { template, calls: [call], receipts: [], isMany: false };
     const { signal } = defaults;
     if (signal?.aborted) throw cancelled(signal, "aborted before it was submitted");
     route.outboxes.check(client);
     if (connection.testQueue) return send(batch);
     const write = (): unknown => {
       try {
-        return route.outboxes.insert(client, batchArguments(connection.root, batch));
+        return route.outboxes.insert(client, submitArguments(batch));
       } catch (error) {
         return rethrow(error);
+      } finally {
+        emitWarnings(template.app);
       }
     };
     const unchecked = [...awaitedBy(batch)].filter((job) => job.isUnchecked);
@@ -226,51 +235,48 @@ export function submitter<Args extends unknown[], Result>(
       const list = Array.from(argument.list(`${subject}: calls`, calls), (args, index) =>
         Array.isArray(args) ? args : argument.list(`${subject}: calls[${index}]`, args),
       );
-      return list.length === 0 ? [] : submitAll(list as Args[]);
+      return list.length === 0 ? [] : submitAll(list as Args[], true);
     },
     job,
     options(options) {
       // The check converts a `Date`.
-      const given = options as typeof defaults;
+      const given = options as CallOptions<never>;
       const overrides = checkJobOptions(`${subject}: options`, given, SIGNAL);
       argument.signal(`${subject}: options.signal`, overrides.signal);
-      return submitter(route, { ...defaults, ...overrides }, definition);
+      const native = passOptions(`${subject}: options`, overrides, (...args) =>
+        template.native.withOptions(...args),
+      );
+      const changed = { ...template, native, options: { ...defaults, ...overrides } };
+      return submitter(route, changed, definition);
     },
   };
 }
 
 /** Stores a batch, and resolves to each call's job. */
-async function submitBatch(
+function submitBatch(
   client: Client,
-  root: string,
   batch: Batch,
   signal: AbortSignal | undefined,
 ): Promise<Submitted[]> {
-  const { payload, inputs, options } = batch.calls[0] as Call;
-  const isPlain = inputs.length === 0 && batch.receipts.length === 0 && !batch.appOptions;
-  if (batch.calls.length === 1 && isPlain && !options.key) {
-    return [[await new TaskQueue(client, root).submit(payload, { ...options, signal }), false]];
-  }
-  const args = (): unknown[] => batchArguments(root, batch);
   const decode = (value: NativeValue): Submitted[] =>
     (value[1] as NativeValue[]).map((job) => [job[1] as string, job[2] as boolean]);
-  return client.inbox.recipe("task_queue_submit_each", args, decode, { signal }, SIGNAL);
+  return client.inbox.recipe(SUBMIT, () => submitArguments(batch), decode, { signal }, SIGNAL);
 }
 
-/** @internal Returns the arguments of `task_queue_submit_each`. */
-export function batchArguments(root: string, { calls, receipts, appOptions }: Batch): unknown[] {
-  const { options } = calls[0] as Call;
+/** @internal The operation that submits a batch. */
+export const SUBMIT = "task_queue_submit_calls";
+
+/** @internal Returns the arguments of {@link SUBMIT}. */
+export function submitArguments({ template, calls, receipts, isMany }: Batch): unknown[] {
   const hasInputs = calls.some((call) => call.inputs.length > 0);
   return [
-    root,
+    template.connection.root,
+    template.native,
     calls.map((call) => Buffer.from(call.payload)),
-    options.key ? calls.map((call) => call.options.key) : [],
-    options.metadata ? calls.map((call) => JSON.stringify(call.options.metadata)) : [],
-    options.limitKey ? calls.map((call) => call.options.limitKey) : [],
+    calls[0]?.keys.length ? calls.flatMap((call) => call.keys) : [],
     hasInputs ? calls.map((call) => encodeInputs(call.inputs)) : [],
-    true, // keeps_first
+    calls[0]?.metadata ? calls.map((call) => JSON.stringify(call.metadata)) : [],
     receipts,
-    JSON.stringify(appOptions) ?? "",
-    ...submitOptions({ ...options, key: undefined }),
+    isMany,
   ];
 }

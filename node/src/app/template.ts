@@ -1,87 +1,72 @@
-// The settings that a task gives to each of its jobs, including the jobs that `onFailure` submits.
+// Passes the options of an App's tasks to the core, which owns their rules.
 
 import * as argument from "../argument";
+import { type NativeTemplate, type NativeTemplates, native } from "../native";
 import type { Connection } from "./connection";
-import { type CallOptions, toSubmitOptions, toTableNames } from "./options";
+import { type CallOptions, type JobOptions, toTable } from "./options";
 
 /** A task with the options of its jobs. */
 export interface Template {
   readonly name: string;
   readonly connection: Connection;
+  readonly app: NativeTemplates;
+  readonly native: NativeTemplate;
+  /** The options as they were given, with their functions and jobs. */
   readonly options: CallOptions<never>;
-  readonly submitsOnce: boolean;
-  /** Returns the task that the App defines under a name, or else one with its `taskDefaults`. */
-  readonly lookUp: (name: string) => Template | undefined;
 }
 
 /** The template of each task, by its `submit` method, which every copy of the task shares. */
 export const templates = new WeakMap<object, Template>();
 
-/** The options that the job of `onFailure` cannot have, with those that depend on each. */
-const UNUSABLE = {
-  key: { loss: "its key", dependents: ["keyUntil", "replace"], remedy: '"..."' },
-  limitKey: {
-    loss: "its limits",
-    dependents: ["maxRunning", "maxStarts", "periodMs"],
-    remedy: '"..."',
-  },
-  after: { loss: "its option after", dependents: [], remedy: "[]" },
-} as const;
-
-type Unusable = keyof typeof UNUSABLE;
-
-/** The warnings that each App has emitted. */
-const warnings = new WeakMap<Connection, Set<string>>();
-
-function findUnusable({ options }: Template): Unusable[] {
-  const functions = (["key", "limitKey"] as const).filter(
-    (it) => typeof options[it] === "function",
-  );
-  return options.after?.length ? [...functions, "after"] : functions;
-}
-
-/** Warns once. An error would break the programs of releases that ignored these options. */
-function warnOfOmission({ name, connection }: Template, handler: Template): void {
-  const unusable = findUnusable(handler);
-  if (unusable.length === 0) return;
-  const lost = unusable.map((it) => UNUSABLE[it].loss).join(" and ");
-  const remedy = unusable.map((it) => `${it}: ${UNUSABLE[it].remedy}`).join(", ");
-  const message =
-    `task ${JSON.stringify(name)}: the onFailure task ${JSON.stringify(handler.name)} is ` +
-    `submitted without ${lost}, because a failure can neither call a function nor wait for ` +
-    `jobs; pass ${handler.name}.options({ ${remedy} }) as onFailure`;
-  const emitted = warnings.get(connection) ?? new Set();
-  if (!emitted.has(message)) process.emitWarning(message, "PinfoldWarning");
-  warnings.set(connection, emitted.add(message));
-}
-
-/** Returns the task of `onFailure` if it is known. Warns if some of its options cannot apply. */
-export function failureHandler(template: Template): Template | undefined {
-  const { onFailure } = template.options;
-  if (onFailure === undefined) return undefined;
-  const handler =
-    typeof onFailure === "string" ? template.lookUp(onFailure) : templates.get(onFailure.submit);
-  if (handler) warnOfOmission(template, handler);
-  return handler;
-}
-
-/**
- * Returns the options that only an App's jobs have, under the names that the core accepts. Returns
- * undefined if the jobs have none. Throws if the task of `onFailure` cannot be submitted.
- */
-export function appOptions(template: Template, callers: Template[] = []): object | undefined {
-  const [{ connection, submitsOnce }, handler] = [template, failureHandler(template)];
-  // A task may be its own handler, or that of its handler.
-  if (!handler || callers.includes(handler)) return submitsOnce ? { submit_once: true } : undefined;
-  if (!handler.connection.hasSameQueue(connection)) {
-    throw argument.invalid(
-      `task ${JSON.stringify(template.name)}: onFailure is a task of another App`,
-    );
+/** Calls a method of the core that checks a definition. `prefix` precedes its error. */
+export function checked<Result>(prefix: string, call: () => Result): Result {
+  try {
+    return call();
+  } catch (error) {
+    throw argument.invalid(prefix + argument.reason(error));
   }
-  const omitted = findUnusable(handler).flatMap((it) => [it, ...UNUSABLE[it].dependents]);
-  const stored = { ...handler.options } as CallOptions<[]> & Record<string, unknown>;
-  for (const option of ["signal", ...omitted] as string[]) delete stored[option];
-  const own = toTableNames(toSubmitOptions(handler.name, stored, []));
-  const nested = appOptions(handler, [...callers, handler]);
-  return { submit_once: submitsOnce, on_failure_options: { ...own, ...nested } };
+}
+
+/** Calls `receive` with the JSON form of `options`, and the task of their `onFailure`. */
+export function passOptions<Result>(
+  subject: string,
+  options: Pick<JobOptions, "onFailure">,
+  receive: (options: string, handler?: NativeTemplate) => Result,
+): Result {
+  const table = toTable(subject, options);
+  return checked(`${subject}.`, () => receive(table, handlerOf(options)?.native));
+}
+
+/** Returns the templates of an App whose tasks have these defaults. */
+export function newTemplates(subject: string, defaults: JobOptions): NativeTemplates {
+  return passOptions(subject, defaults, (...args) => new native.NativeTemplates(...args));
+}
+
+export function emitWarnings(app: NativeTemplates): void {
+  for (const message of app.takeWarnings()) process.emitWarning(message, "PinfoldWarning");
+}
+
+/** Rejects a task of `onFailure` that belongs to another queue, which a test can still change. */
+export function checkHandler({ name, connection, options }: Template): void {
+  if (handlerOf(options)?.connection.hasSameQueue(connection) !== false) return;
+  throw argument.invalid(`task ${JSON.stringify(name)}: onFailure is a task of another App`);
+}
+
+/** Calls the options that `functions` names with the arguments of a call. */
+export function computeKeys(
+  { name, options }: Template,
+  functions: readonly string[],
+  args: readonly unknown[],
+): string[] {
+  return functions.map((option) => {
+    const key = (options as Record<string, (...args: unknown[]) => unknown>)[option]?.(...args);
+    return argument.text(
+      `the result of the ${option} function of task ${JSON.stringify(name)}`,
+      key,
+    );
+  });
+}
+
+function handlerOf({ onFailure }: Pick<JobOptions, "onFailure">): Template | undefined {
+  return onFailure && typeof onFailure !== "string" ? templates.get(onFailure.submit) : undefined;
 }

@@ -14,7 +14,7 @@ import { checkId, Job } from "./job";
 import type { CallOptions, JobOptions } from "./options";
 import { putAt } from "./output";
 import type { Conversions } from "./serializer";
-import { type Batch, batchArguments, type Submitted } from "./task";
+import { type Batch, SUBMIT, type Submitted, submitArguments } from "./task";
 import { revive } from "./values";
 
 /** One job that an App has submitted during a test. */
@@ -102,7 +102,7 @@ export class TestQueue implements Endpoint {
     const { given, conversions } = batch;
     if (given.signal?.aborted) throw cancelled(given.signal, "aborted before it was submitted");
     const caller = this.#native.forCaller();
-    call(caller, "task_queue_submit_each", batchArguments(this.root, batch));
+    call(caller, SUBMIT, submitArguments(batch));
     const jobs = await this.#takeSteps(caller, batch);
     return jobs.map(([id, existed]) => new Job(this, id, conversions, [], existed));
   }

@@ -1,6 +1,5 @@
 // Runs the tasks of an App inside the calling process.
 
-import * as argument from "../argument";
 import type { Client } from "../client";
 import { runUntilSignal } from "../host/signals";
 import { EndingError } from "../recipes/tasks/failure";
@@ -19,6 +18,8 @@ export interface Manifest {
   readonly retention: Retention;
   readonly abilities: readonly string[];
   readonly definitions: readonly Definition[];
+  /** Returns the declared schedules as JSON. */
+  readonly schedules: () => string;
   readonly hooks: Hooks;
   readonly outboxes: readonly Database[];
 }
@@ -62,15 +63,16 @@ async function enterUntilSignal(hooks: Hooks): Promise<() => Promise<void>> {
 /** Starts the App's worker. The core stores the schedules and runs the master candidate. */
 function register(
   client: Client,
-  { root, retention, abilities, definitions, hooks }: Manifest,
+  { root, retention, abilities, definitions, schedules, hooks }: Manifest,
   options: Options,
 ): Promise<Worker> {
   const functions = new Map(definitions.map((one) => [one.name, asFunction(one, hooks)]));
   return Worker.serve(client, root, { ...options, abilities }, () => functions, [
-    JSON.stringify(definitions.flatMap((definition) => definition.schedules)),
-    argument.int64("keepResultsMs", retention.keepResultsMs),
-    argument.int64("keepFailedMs", retention.keepFailedMs),
-    retention.maxResults,
+    schedules(),
+    retention.keep_results_ms,
+    retention.keep_failed_ms,
+    retention.max_results,
+    definitions.flatMap(({ name, aliasOf }) => (aliasOf === undefined ? [] : [[name, aliasOf]])),
   ]);
 }
 

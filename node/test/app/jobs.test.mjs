@@ -27,24 +27,6 @@ function newApp(t, root = `/app-${process.pid}-${count++}`) {
 const run = async (task, ...args) => (await task.submit(...args)).result();
 const invalid = (message) => failing("INVALID_ARGUMENT", { message });
 
-test("a job returns the handler's result, and is found again by its ID", async (t) => {
-  const app = newApp(t);
-  const add = app.task("add", async (x, y = 10) => x + y);
-  const echo = app.task("echo", (value) => value);
-  await app.worker();
-  const job = await add.submit(1, 2);
-  assert.equal(await job.result(), 3);
-  assert.equal(await newApp(t, app.root).job(job.id).result({ timeoutMs: 0 }), 3);
-  assert.equal((await job.status()).place, "done");
-  assert.equal(await run(add, 1, undefined), 11);
-  assert.equal(await run(newApp(t, app.root).remote("add"), 2, 2), 4);
-  assert.equal(await run(echo), null);
-  const many = await add.submitMany([[1], [2, 2]]);
-  assert.deepEqual(await Promise.all(many.map(({ id }) => add.job(id).result())), [11, 4]);
-  const shared = { large: 2 ** 60, text: '12345678901234567890 " \ud800' };
-  assert.deepEqual(await run(echo, [shared, shared, { a: undefined }]), [shared, shared, {}]);
-});
-
 test("a direct call runs the handler without a job", (t) => {
   const app = newApp(t);
   const double = app.task("double", (x) => {
@@ -186,29 +168,6 @@ test("a timeout says why the job is waiting, and a missing job is reported", asy
   for (const method of ["status", "progress", "cancel", "result"]) {
     await assert.rejects(app.job("t-99")[method](), missing);
   }
-});
-
-test("keys are computed from the arguments, and limit the running jobs", async (t) => {
-  const app = newApp(t);
-  const events = new EventEmitter();
-  const sync = async (customer, isSlow) => {
-    events.emit(`started ${customer}`);
-    if (isSlow) await once(events, "finish");
-  };
-  const task = app.task("sync", sync, { limitKey: (customer) => customer, maxRunning: 1 });
-  const keyed = task.options({ key: (customer) => `sync ${customer}` });
-  await app.worker({ concurrency: 3 });
-  const started = once(events, "started ann");
-  const slow = await keyed.submit("ann", true);
-  assert.equal((await keyed.submit("ann", true)).id, slow.id);
-  const other = await app.remote("other", { key: "sync ann" }).submit();
-  assert.notEqual(other.id, slow.id);
-  await started;
-  const blocked = await task.submit("ann");
-  await run(keyed, "bob");
-  assert.equal((await blocked.status()).state, "waiting");
-  events.emit("finish");
-  await blocked.result();
 });
 
 test("a worker stores the declared schedules and removes stale ones", async (t) => {

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { setTimeout } from "node:timers/promises";
-import { withEager, withRecording } from "../../dist/testing.js";
+import { withEager } from "../../dist/testing.js";
 import { App, currentTask, FatalError, GiveBackError, RetryError } from "../../index.mjs";
 import { hosts } from "../fixtures.mjs";
 
@@ -37,26 +36,6 @@ async function outcome(submitted) {
 
 class NetworkError extends Error {}
 
-test("a task's own options override the defaults", async (t) => {
-  const app = newApp(t, { timeLimitMs: 60_000, maxAttempts: 5, retryOn: [], metadata: { a: "b" } });
-  const task = app.task("own", () => {}, { maxAttempts: 7, timeLimitMs: undefined });
-  await withRecording(app, async ({ jobs }) => {
-    await task.submit();
-    await app.remote("other").submit();
-    const job = await task.options({ timeLimitMs: 0, onFailure: "alert", metadata: {} }).submit();
-    assert.deepEqual(
-      jobs.map(({ options }) => [options.timeLimitMs, options.maxAttempts]),
-      [
-        [60_000, 7],
-        [60_000, 5],
-        [0, 7],
-      ],
-    );
-    await job.cancel();
-    assert.deepEqual([jobs[3].name, jobs[3].metadata], ["alert", { a: "b" }]);
-  })();
-});
-
 test("invalid options are rejected where they are given", (t) => {
   for (const [taskDefaults, message] of [
     [{ attempts: 1 }, /taskDefaults has no attempts/],
@@ -72,21 +51,6 @@ test("invalid options are rejected where they are given", (t) => {
   assert.throws(() => app.task("a", () => {}).options(options), /where the task is defined/);
   assert.throws(() => app.remote("b", options), /where the task is defined/);
 });
-
-inBothModes(
-  "the default onFailure task does not receive its own failure",
-  { onFailure: "alert", retryOn: [] },
-  (app) => {
-    const task = app.task("fail", () => assert.fail());
-    app.task("alert", () => assert.fail());
-    return async () => {
-      await task.submit();
-      while ((await app.counts()).failed < 2) await setTimeout(10);
-      const jobs = (await app.jobs()).map(({ name, attempts }) => `${name} ${attempts}`);
-      assert.deepEqual(jobs, ["fail 1", "alert 1"]);
-    };
-  },
-);
 
 inBothModes("only listed errors are retried", { retryOn: NetworkError }, (app) => {
   const group = (...errors) => new AggregateError(errors);

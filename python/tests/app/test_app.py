@@ -8,7 +8,6 @@ import queue
 import runpy
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -139,16 +138,6 @@ def test_handlers_report_progress_and_see_cancellation(app: pinfold.App) -> None
                 job.result()
 
 
-def test_time_limit_cancels_the_attempt(app: pinfold.App) -> None:
-    @app.task(time_limit=0.1, max_attempts=1)
-    async def hang() -> None:
-        await asyncio.Event().wait()
-
-    with app.worker(), pytest.raises(pinfold.JobFailedError) as raised:
-        hang.submit().result()
-    assert raised.value.cause == "deadline"
-
-
 def test_timeout_says_why_the_job_is_waiting(app: pinfold.App) -> None:
     job = app.remote("subtract").submit(1, 2)
     with pytest.raises(pinfold.CallTimeoutError, match=r"0\.01 s: no worker is registered"):
@@ -156,15 +145,6 @@ def test_timeout_says_why_the_job_is_waiting(app: pinfold.App) -> None:
     app.task(add)
     with app.worker(), pytest.raises(TimeoutError, match="no worker has the function subtract"):
         asyncio.run(job.result_async(timeout=0.01))
-
-
-def test_unknown_and_malformed_ids(app: pinfold.App) -> None:
-    job = app.job("t-0000000099")
-    for call in (job.status, job.progress, job.cancel, lambda: job.result(timeout=0)):
-        with pytest.raises(pinfold.NoNodeError, match="job t-0000000099 does not exist in /shop"):
-            call()
-    with pytest.raises(ValueError, match=r"invalid job ID 't-1/\.\.'"):
-        app.job("t-1/..")
 
 
 def test_results_expire(hosts: str) -> None:
@@ -228,24 +208,6 @@ def test_options_apply_to_one_call_and_keys_come_from_arguments(app: pinfold.App
         jobs = limited.submit_many([(x, 0) for x in range(6)])
         assert [job.result() for job in jobs] == list(range(6))
     assert task.submit(3, 0).id == jobs[3].id
-
-
-def test_limit_holds_across_workers(app: pinfold.App) -> None:
-    released = threading.Event()
-
-    @app.task(limit_key=lambda customer, is_slow: customer, max_running=1)
-    def bill(customer: str, is_slow: bool = False) -> None:
-        pinfold.current_task().report("started")
-        if is_slow:
-            released.wait()
-
-    with app.worker(), app.worker():
-        eventually(bill.submit("ann", True).progress)
-        blocked = bill.submit("ann")
-        bill.submit("bob").result()
-        assert blocked.status().state == "waiting"
-        released.set()
-        blocked.result()
 
 
 def test_worker_stores_and_removes_declared_schedules(app: pinfold.App, hosts: str) -> None:

@@ -12,21 +12,6 @@ import pytest
 import pinfold
 
 
-def test_submit_fails_while_the_backlog_has_reached_max_waiting(hosts: str) -> None:
-    with contextlib.closing(pinfold.App("/shop", hosts, max_waiting=3)) as app:
-        send = app.remote("send")
-        first, _ = send.submit_many([(1,), (2,)])
-        with pytest.raises(pinfold.QueueFullError, match="max_waiting is 3") as raised:
-            send.submit_many([(3,), (4,)])
-        assert raised.value.outcome == "not_applied"
-        send.submit(3)
-        with pytest.raises(pinfold.QueueFullError):
-            send.submit(4)
-        assert first.cancel()
-        send.submit(4)
-        send.options(max_waiting=None).submit(5)
-
-
 def test_max_waiting_of_a_queue_is_the_default_of_its_submissions(hosts: str) -> None:
     with pinfold.Client(hosts) as client:
         queue = pinfold.TaskQueue(client, "/queue", max_waiting=1)

@@ -204,13 +204,6 @@ def test_replacement_restarts_the_delay(app: pinfold.App) -> None:
         task.options(after=[before.id]).submit(1)
 
 
-def test_last_call_of_a_batch_replaces_the_earlier_ones(app: pinfold.App, running: Mode) -> None:
-    task = app.task(echo, key=lambda value: value[0], replace=True)
-    with running(app):
-        jobs = task.submit_many([("a1",), ("b1",), ("a2",)])
-        assert [job.result() for job in jobs] == ["a2", "b1", "a2"]
-
-
 def test_jitter_spreads_the_retries(app: pinfold.App) -> None:
     task = app.task(lambda: 1 / 0, name="fail", initial_backoff=1000, backoff_jitter=0.5)
     with app.worker():

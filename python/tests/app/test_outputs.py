@@ -155,6 +155,13 @@ def test_labels_never_make_a_result_too_large() -> None:
     assert signature.decode_result(signature.encode_result(value)) == value
 
 
+def test_result_without_its_labels_never_arrives_as_another_class() -> None:
+    value = [Refunded(1)] * 80_000
+    assert pass_on(list[Refunded], value, list[Refunded] | None) == value
+    with pytest.raises(Declined, match="too large to record the classes"):
+        pass_on(list[Refunded], value, list[Paid | Refunded])
+
+
 NewRefunded = dataclasses.make_dataclass("Refunded", [("order", int), ("note", str, "")])
 NewPaid = dataclasses.make_dataclass("Paid", [("order", int), ("note", str, "")])
 

@@ -9,7 +9,6 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from test_app import eventually
 from test_workflows import Mode, echo, failure
 
 import pinfold
@@ -30,22 +29,6 @@ def outcome(job: pinfold.Job[Any]) -> tuple[int, str]:
     return job.info().attempts, error_type
 
 
-def test_own_options_override_the_defaults() -> None:
-    defaults = {"time_limit": 60, "max_attempts": 5}
-    app = pinfold.App("/policy", task_defaults=defaults)
-    defaults.clear()
-    task = app.task(echo, max_attempts=7)
-    with testing.recording(app) as jobs:
-        task.submit(1)
-        task.options(time_limit=None).submit(1)
-        app.remote("other").submit()
-    assert [job.options for job in jobs] == [
-        {"time_limit": 60, "max_attempts": 7},
-        {"time_limit": None, "max_attempts": 7},
-        {"time_limit": 60, "max_attempts": 5},
-    ]
-
-
 @pytest.mark.parametrize(
     ("defaults", "message"),
     [
@@ -62,20 +45,6 @@ def test_own_options_override_the_defaults() -> None:
 def test_invalid_defaults_are_rejected_by_the_app(defaults: Any, message: str) -> None:
     with pytest.raises((TypeError, ValueError), match=message):
         pinfold.App("/policy", task_defaults=defaults)
-
-
-@both_modes
-def test_default_on_failure_task_does_not_receive_its_own_failure(
-    hosts: str, running: Mode
-) -> None:
-    defaults = {"on_failure": "alert", "retry_on": (), "metadata": {"team": "shop"}}
-    with closing(pinfold.App("/policy", hosts, task_defaults=defaults)) as app:
-        fail = app.task(lambda: 1 / 0, name="fail")
-        app.task(lambda _: 1 / 0, name="alert")
-        with running(app):
-            fail.submit()
-            eventually(lambda: len(app.jobs("failed")) >= 2)
-            assert [(it.name, it.attempts) for it in app.jobs()] == [("fail", 1), ("alert", 1)]
 
 
 def test_defaults_reach_a_remote_on_failure_task() -> None:

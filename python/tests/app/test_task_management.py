@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import json
 import threading
 from collections.abc import Iterator
 from contextlib import closing, nullcontext
@@ -52,6 +53,12 @@ def test_pause_holds_one_task_and_its_aliases(app: pinfold.App, running: Mode) -
         held.resume()
         assert [it.result() for it in jobs] == [1, 2]
         assert states(held) == {"done": 2}
+
+
+def test_worker_stores_the_aliases_for_operators(app: pinfold.App, hosts: str) -> None:
+    app.task(echo, aliases=["former"])
+    with app.worker(), pinfold.Client(hosts) as client:
+        assert json.loads(client.get("/by-task/aliases")[0]) == {"renamed": {"former": "echo"}}
 
 
 def test_pause_by_an_operator_with_a_private_acl_takes_effect(app: pinfold.App, hosts: str) -> None:

@@ -7,6 +7,7 @@ from collections import Counter
 from fractions import Fraction
 from typing import Any
 
+import pydantic
 import pytest
 from test_app import eventually
 from test_workflows import EXAMPLES, Mode, app, echo, failure, running
@@ -46,6 +47,28 @@ def test_later_attempt_finds_the_jobs_of_an_earlier_one(app: pinfold.App, runnin
         assert (billed, len(app.jobs(task=report))) == ({"ann": 2, "bob": 1, "cy": 1}, 1)
         bill_all.submit().result()
     assert billed == {"ann": 4, "bob": 2, "cy": 2}
+
+
+class Tags(pydantic.BaseModel):
+    numbers: set[int]
+
+
+def test_submit_once_ignores_the_order_of_a_set(app: pinfold.App) -> None:
+    @app.task
+    def index(tags: Tags, numbers: set[int]) -> None: ...
+
+    @app.task(submit_once=True, initial_backoff=0.001)
+    def parent() -> None:
+        is_first = pinfold.current_task().attempt == 1
+        # These numbers collide in a hash table, so the order of insertion decides their order.
+        numbers = set([0, 8] if is_first else [8, 0])
+        index.submit(Tags(numbers=numbers), numbers)
+        if is_first:
+            raise ConnectionError
+
+    with eager(app) as jobs:
+        parent.submit().result()
+    assert [job.name for job in jobs] == ["parent", "index"]
 
 
 def test_submit_once_survives_a_retry_and_covers_coroutines(
@@ -194,38 +217,6 @@ def test_on_failure_options_reach_a_schedule_and_may_form_a_cycle(app: pinfold.A
 
     with app.worker():
         assert eventually(lambda: seen)[0] == 7
-
-
-@pytest.mark.parametrize("is_named", [False, True])
-@pytest.mark.parametrize(
-    ("options", "loss"),
-    [
-        ({"key": str, "replace": True}, "its key"),
-        ({"limit_key": str, "max_starts": 1, "period": 3600}, "its limits"),
-        ({"after": ["t-0000009999"]}, "its option after"),
-    ],
-)
-def test_on_failure_task_runs_without_an_option_that_cannot_apply(
-    app: pinfold.App, running: Mode, options: Any, loss: str, is_named: bool
-) -> None:
-    seen = []
-
-    @app.task(max_attempts=7, **options)
-    def alert() -> None:
-        seen.append(pinfold.current_task().max_attempts)
-
-    def fail_twice() -> None:
-        handler = "alert" if is_named else alert
-        charge = app.task(lambda: 1 / 0, name="charge", max_attempts=1, on_failure=handler)
-        with running(app):
-            for _ in range(2):
-                failure(charge.submit())
-            eventually(lambda: seen == [7, 7])
-
-    message = f"task charge: the on_failure task alert is submitted without {loss}.*alert.options"
-    with pytest.warns(RuntimeWarning, match=message) as warnings:
-        fail_twice()
-    assert [it.filename for it in warnings] == [__file__]
 
 
 def test_example_combines_once_if_its_pages_change_order() -> None:

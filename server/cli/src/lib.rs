@@ -79,14 +79,14 @@ enum Command {
     Elect(commands::Elect),
     /// Runs the tasks of an App in a pool of processes.
     ///
-    /// A process that crashes, hangs or uses too much memory is replaced, which costs its task one
+    /// A process that crashes, hangs or uses too much memory is replaced, which costs its job one
     /// attempt. The command includes a master candidate, so it needs nothing but the servers.
     #[command(after_help = work::WORK_HELP)]
     Work(Box<work::WorkArgs>),
     /// Executes the interpreter of one process of `pinfold work`.
     #[command(hide = true)]
     WorkChild(work::Launch),
-    /// Submits, runs and inspects the tasks of a task queue.
+    /// Submits, runs and inspects the jobs of a task queue.
     #[command(subcommand)]
     Queue(commands::QueueCommand),
     /// Supervises a program and kills it and its descendants if pinfold dies.

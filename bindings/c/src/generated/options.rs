@@ -251,7 +251,7 @@ pub struct pinfold_submit_options_t {
     /// Reserved. The library ignores this field.
     pub reserved_after_max_waiting: i32,
     /// The age at which the master deletes this task's result, in milliseconds. 0 uses the
-    /// master's `keep_results_ms`.
+    /// master's `keep_results_ms`, and -1 keeps the result forever.
     pub keep_result_ms: i64,
     /// The largest fraction by which each retry delay is shortened at random, from 0 to 1.
     pub backoff_jitter: f64,

@@ -35,6 +35,17 @@ static pinfold_status_t either(void *user_data, pinfold_attempt_t *attempt)
     return pinfold_json_set_copy(pinfold_attempt_result(attempt), "", args, "/0");
 }
 
+/* Returns the name of the first field of an object, as bytes. */
+static pinfold_status_t first_key(void *user_data, pinfold_attempt_t *attempt)
+{
+    const pinfold_json_t *args = pinfold_attempt_args(attempt);
+    size_t length;
+    const uint8_t *value = pinfold_json_bytes(args, "/0/z", &length);
+    EXPECT(length == 2 && value[0] == 255 && value[1] == 0);
+    const char *key = pinfold_json_key(args, "/0", 0, &length);
+    return pinfold_json_set_bytes(pinfold_attempt_result(attempt), "", key, length);
+}
+
 static pinfold_status_t describe(void *user_data, pinfold_attempt_t *attempt)
 {
     const pinfold_json_t *info = pinfold_attempt_info(attempt);
@@ -198,6 +209,7 @@ static void test_all(void)
     test_failures();
     test_cancellation();
     test_outputs();
+    expect_result(submit(app, "first_key", "[{\"z\": \"/wA=\", \"a\": \"?\"}]"), "\"YQ==\"");
     expect_result(submit(app, "shell", "[]"), "null");
 }
 
@@ -211,7 +223,7 @@ static void create_app(const char *root)
                  {"either", either},     {"describe", describe},
                  {"fail", fail},         {"misbehave", misbehave},
                  {"delegate", delegate}, {"wait", wait_for_cancellation},
-                 {"shell", run_shell}};
+                 {"shell", run_shell},   {"first_key", first_key}};
     for (size_t i = 0; i < sizeof tasks / sizeof *tasks; i++)
         EXPECT_OK(pinfold_app_task(app, tasks[i].name, tasks[i].handler, &app));
 }

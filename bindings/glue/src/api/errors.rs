@@ -319,7 +319,8 @@ pub(super) static ERRORS: &[ErrorCode] = &[
         "NOT_CONNECTED",
         "The client could not reach any server within `connect_timeout_ms`.",
         "Yes, after a delay. Check `hosts` if the error persists.",
-    ),
+    )
+    .with_outcomes(&[(MaybeApplied, "a recipe had sent a write before it lost its connection")]),
     error(
         -1010,
         "TASK_FAILED",

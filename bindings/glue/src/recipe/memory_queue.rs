@@ -15,12 +15,13 @@ use serde_json::json;
 use super::retention::dead_letter;
 use super::schedule::{descriptions, json_definition};
 use super::task_queue::subscription::progress_event;
-use super::task_queue::{functions, job_batch, jobs, keyed_task, result, status, task_id};
+use super::task_queue::{functions, jobs, keyed_task, result, status, task_id};
 use super::worker::outcome;
 use super::{lock, not_implemented};
 use crate::argument::RecipeCall;
 use crate::error::code;
 use crate::fork::without_forks;
+use crate::template::job_batch;
 use crate::value::{Field, Record};
 use crate::{Error, Op, Value};
 
@@ -112,7 +113,7 @@ fn run(
             return Ok(Value::Bool(queue.remove_schedule(&call.text("schedule"))?));
         }
         "schedule_describe" => return Ok(descriptions(&queue.schedules())),
-        "task_queue_submit_each" => queue.submit(agenda, job_batch(&mut call)?)?,
+        "task_queue_submit_calls" => queue.submit(agenda, job_batch(&mut call)?)?,
         "task_queue_pause" => queue.pause(),
         "task_queue_resume" => queue.resume(agenda),
         "task_queue_find" => {

@@ -5,16 +5,14 @@ pub(super) mod jobs;
 mod relay;
 pub(super) mod subscription;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use pinfold_recipes::inspect::KeyedTask;
 use pinfold_recipes::{
-    Cause, JobBatch, Latency, QueueCounts, QueueReport, SubmittedTask, TaskId, TaskOptions,
-    TaskQueue, TaskResult, TaskStatus,
+    Cause, Latency, QueueCounts, QueueReport, SubmittedTask, TaskId, TaskOptions, TaskQueue,
+    TaskResult, TaskStatus,
 };
-use rustc_hash::FxHashMap;
 use serde::Deserialize;
 use serde::de::value::MapDeserializer;
 use serde_json::Value as Json;
@@ -24,6 +22,7 @@ use super::{Recipes, not_implemented};
 use crate::api::{API, Kind};
 use crate::argument::RecipeCall;
 use crate::error::code;
+use crate::template::job_batch;
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 use subscription::{Source, Subscription, progress_event};
@@ -47,7 +46,7 @@ impl Recipes {
                 let batch = batch(payloads, keys, &mut call)?;
                 Ok(task_ids(&queue.submit_batch_with(batch).await?))
             }
-            "submit_each" => {
+            "submit_calls" => {
                 let queue = self.task_queue(&mut call);
                 let tasks = job_batch(&mut call)?.find_or_submit(&queue).await?;
                 Ok(Value::Records(tasks.into_iter().map(submitted_task).collect()))
@@ -173,79 +172,6 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-/// Takes the arguments of `task_queue_submit_each`.
-pub(super) fn job_batch(call: &mut RecipeCall) -> Result<JobBatch, Error> {
-    let batch = JobBatch::new(job_calls(call)?, call.boolean("keeps_first"))?;
-    let receipts = call.strings("receipts");
-    Ok(if receipts.is_empty() { batch } else { batch.with_receipts(&receipts)? })
-}
-
-/// Takes the calls of a `task_queue_submit_each`. Each gets its own key, limit key, inputs and
-/// metadata, if the operation lists them.
-pub(crate) fn job_calls(call: &mut RecipeCall) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
-    let keys = Some(call.strings("keys")).filter(|keys| !keys.is_empty());
-    let batch = batch(call.payloads("payloads"), keys, call)?;
-    let mut limit_keys = call.strings("limit_keys").into_iter();
-    let mut objects = call.strings("each_metadata").into_iter();
-    let mut inputs = call.strings("each_inputs").into_iter();
-    let app_options = AppOptions::parse(&call.text("app_options"))?;
-    let each = batch.into_iter().map(|(payload, options)| {
-        let options = app_options.apply(options);
-        let options = limit_keys.next().into_iter().fold(options, TaskOptions::limit_key);
-        let options = match inputs.next() {
-            Some(object) => with_inputs(options, &object)?,
-            None => options,
-        };
-        let Some(object) = objects.next() else { return Ok((payload, options)) };
-        let metadata: BTreeMap<String, String> = serde_json::from_str(&object)
-            .map_err(|error| Error::invalid_argument(format!("invalid metadata: {error}")))?;
-        Ok((payload, options.metadata(metadata)))
-    });
-    each.collect()
-}
-
-/// The options that only an App's jobs have.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct AppOptions {
-    submit_once: bool,
-    on_failure_options: Option<TaskOptions>,
-}
-
-impl AppOptions {
-    fn parse(object: &str) -> Result<AppOptions, Error> {
-        if object.is_empty() {
-            return Ok(AppOptions::default());
-        }
-        serde_json::from_str(object)
-            .map_err(|error| Error::invalid_argument(format!("invalid task option: {error}")))
-    }
-
-    fn apply(&self, options: TaskOptions) -> TaskOptions {
-        let options = options.submit_once(self.submit_once);
-        self.on_failure_options.iter().cloned().fold(options, TaskOptions::on_failure_options)
-    }
-}
-
-fn with_inputs(options: TaskOptions, object: &str) -> Result<TaskOptions, Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Input {
-        Output(String),
-        Outcome { outcome: String },
-    }
-    let given: FxHashMap<String, Input> = serde_json::from_str(object)
-        .map_err(|error| Error::invalid_argument(format!("invalid inputs: {error}")))?;
-    let (mut outputs, mut outcomes) = (Vec::new(), Vec::new());
-    for (pointer, input) in given {
-        match input {
-            Input::Output(task) => outputs.push((pointer, task_id(&task)?)),
-            Input::Outcome { outcome } => outcomes.push((pointer, task_id(&outcome)?)),
-        }
-    }
-    Ok(options.inputs(outputs).outcomes(outcomes))
-}
-
 pub(super) fn result(
     root: &str,
     (done, cause): (TaskResult, Option<Cause>),
@@ -358,6 +284,9 @@ pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
                     return Err(Error::invalid_argument(message));
                 }
             },
+            Kind::I64 if arg.name == "keep_result_ms" && call.is_number(arg.name, -1) => {
+                i64::MAX.into()
+            }
             // Every option of this type is a duration or a time.
             Kind::I64 => call.milliseconds(arg.name)?.into(),
             _ => call.number(arg.name).into(),

@@ -176,6 +176,7 @@ fn app(call: &mut RecipeCall) -> Result<AppHost, Error> {
     Ok(AppHost::new(call.text("root"))
         .tasks(call.strings("tasks"))
         .schedules(schedules)
+        .aliases(call.properties("aliases"))
         .abilities(call.strings("abilities"))
         .keep_results(retention_period(call.milliseconds("keep_results_ms")?))
         .keep_failed(retention_period(call.milliseconds("keep_failed_ms")?))

@@ -128,6 +128,16 @@ impl AttemptError {
         AttemptError::failed(Failure::from(reason), Some(delay))
     }
 
+    /// Gives the failure a type, such as `Timeout`. Operators select failed jobs by it, as they do
+    /// by the class of an exception in other languages. By default, a failure has no type.
+    #[must_use]
+    pub fn with_type(mut self, name: impl Into<String>) -> AttemptError {
+        if let HandlerOutcome::Failed { error_type, .. } = &mut self.0 {
+            *error_type = Some(name.into());
+        }
+        self
+    }
+
     /// Leaves the job to other workers, because its arguments do not fit the handler. If all of
     /// them decline it, the job fails.
     #[doc(hidden)]

@@ -9,9 +9,10 @@ use super::protocol::AppDefinition;
 use super::settings::ClientSettings;
 use super::{App, Inner};
 use crate::base::session::invalid_argument;
-use crate::tasks::app::DEFAULT_KEEP_RESULTS;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::millis;
+use crate::tasks::runner::DEFAULT_KEEP_RESULTS;
+use crate::tasks::runner::worker::GRACE_PERIOD;
 
 /// Configures an [`App`]. [`App::builder`] returns one.
 #[must_use]
@@ -20,12 +21,13 @@ pub struct AppBuilder {
     options: Options,
     /// The options of a binding, which replace `options`.
     settings: Option<ClientSettings>,
+    grace: Duration,
 }
 
 impl AppBuilder {
     pub(super) fn new(root: String) -> AppBuilder {
         let definition = AppDefinition { root, ..AppDefinition::default() };
-        AppBuilder { definition, options: Options::new(""), settings: None }
+        AppBuilder { definition, options: Options::new(""), settings: None, grace: GRACE_PERIOD }
             .keep_results(Some(DEFAULT_KEEP_RESULTS))
     }
 
@@ -73,13 +75,19 @@ impl AppBuilder {
         self
     }
 
+    /// Sets how long running handlers may continue when a worker stops. The default is 8 seconds.
+    /// Under `pinfold work --exec`, the supervisor's `--grace` applies instead.
+    pub fn grace(self, grace: Duration) -> AppBuilder {
+        AppBuilder { grace, ..self }
+    }
+
     /// Creates the application, without connecting.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the root is not an absolute path, or if a client option or a
     /// `PINFOLD_*` variable is invalid.
     pub fn build(self) -> Result<App, Error> {
-        let AppBuilder { mut definition, options, settings } = self;
+        let AppBuilder { mut definition, options, settings, grace } = self;
         let root = Layout::new(&definition.root).root().to_owned();
         // An empty root would otherwise stand for "/".
         path::validate(if definition.root.is_empty() { "" } else { &root }).map_err(|error| {
@@ -90,7 +98,7 @@ impl AppBuilder {
         let (hosts, described) = settings.clone().describe(lookup)?;
         (definition.root, definition.hosts, definition.client) = (root, hosts, described.parse()?);
         let client_builder = settings.with_environment(lookup)?.apply(options)?;
-        Ok(App(Arc::new(Inner { definition, client_builder, connection: OnceLock::new() })))
+        Ok(App(Arc::new(Inner { definition, client_builder, grace, connection: OnceLock::new() })))
     }
 }
 

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use super::App;
 use super::attempt::{Attempts, Cancellation, Notice, Run};
-use super::handlers::Functions;
+use super::handlers::HandlerTable;
 use super::protocol::{
     AppDefinition, CHILD_VARIABLE, ChildMessage, SOCKET_DESCRIPTOR, SOCKET_VARIABLE,
     SupervisorMessage, TaskDefinition,
@@ -94,7 +94,7 @@ struct Reader {
 struct Runner {
     channel: &'static Channel,
     app: App,
-    functions: Functions,
+    functions: HandlerTable,
     attempts: Attempts,
     /// Whether the program has asked to stop, after which waiting runs are given back.
     is_stopping: Arc<AtomicBool>,
@@ -113,7 +113,7 @@ impl Drop for StopReading {
 pub(super) async fn work(
     channel: &'static Channel,
     app: &App,
-    functions: Result<Functions, Error>,
+    functions: Result<HandlerTable, Error>,
     concurrency: u32,
     stop: BoxFuture<'_, ()>,
 ) -> Result<(), Error> {

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::spawn;
 
 use super::attempt::{Attempt, AttemptError, Notice, Run};
+use super::json_text::check_integers;
 use super::output::Output;
 use super::task::{Parameters, Task};
 use super::threads::ThreadPool;
@@ -142,7 +143,7 @@ impl<S: Send + Sync + 'static> Handlers<S> {
 }
 
 impl<S> Handlers<S> {
-    pub(super) fn into_functions(self) -> Result<Functions, Error> {
+    pub(super) fn into_table(self) -> Result<HandlerTable, Error> {
         let mut functions = BTreeMap::new();
         for (name, function) in self.functions {
             TaskOptions::new().name(&name).validate()?;
@@ -152,7 +153,7 @@ impl<S> Handlers<S> {
         }
         match functions.is_empty() {
             true => Err(invalid_argument("the App has no handlers; add one for each task")),
-            false => Ok(Functions {
+            false => Ok(HandlerTable {
                 by_name: functions,
                 threads: ThreadPool::default(),
                 running: watch::Sender::default(),
@@ -168,14 +169,14 @@ impl<S> std::fmt::Debug for Handlers<S> {
 }
 
 /// The handlers of a worker by name, without their types.
-pub(super) struct Functions {
+pub(super) struct HandlerTable {
     by_name: BTreeMap<String, Function>,
     threads: ThreadPool,
     /// Has a receiver for each handler that has not ended.
     running: watch::Sender<()>,
 }
 
-impl Functions {
+impl HandlerTable {
     pub(super) fn names(&self) -> impl Iterator<Item = &String> {
         self.by_name.keys()
     }
@@ -236,7 +237,7 @@ impl Run {
         if let Some(name) = kwargs.keys().next() {
             return Err(self.decline(&format!("pass the argument {name:?} by position")));
         }
-        convert(args).map_err(|problem| self.decline(&problem))
+        check_integers(payload).and_then(|()| convert(args)).map_err(|it| self.decline(&it))
     }
 
     fn decline(&self, problem: &str) -> AttemptError {

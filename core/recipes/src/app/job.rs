@@ -12,11 +12,13 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::App;
+use super::json_text::check_integers;
 use super::output::Output;
 use crate::base::session::invalid_argument;
 use crate::tasks::model::state::JobState;
 use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::operations::status::StateReader;
+use crate::tasks::operations::submission::SubmittedTask;
 use crate::tasks::record::{Cause, TaskId};
 
 /// How long to look for the reason why a job has not finished in time.
@@ -29,6 +31,9 @@ const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct Job<R> {
     pub(super) app: App,
     id: TaskId,
+    existed: bool,
+    /// Whether the result is read as a `Value` for a binding, which would round a large integer.
+    is_untyped: bool,
     result: PhantomData<fn() -> R>,
 }
 
@@ -48,19 +53,30 @@ pub struct JobInfo {
     pub cause: Option<Cause>,
     /// The description of the last failure. Empty if `cause` is `None`.
     pub reason: String,
+    /// The type of the last failure, such as the class of an exception. Empty if it has none.
+    pub error_type: String,
     /// Why the job has not started. Empty if it has, or if it only waits for a free worker.
     pub waits_for: String,
     /// The latest progress report of a running job.
     pub progress: Option<Value>,
 }
 
+impl Job<Value> {
+    pub(super) fn untyped(app: App, SubmittedTask { id, existed }: SubmittedTask) -> Job<Value> {
+        Job { app, id, existed, is_untyped: true, result: PhantomData }
+    }
+}
+
 impl<R> Job<R> {
-    pub(super) fn new(app: App, id: TaskId) -> Job<R> {
-        Job { app, id, result: PhantomData }
+    pub(super) fn cast<T>(self) -> Job<T> {
+        let Job { app, id, existed, .. } = self;
+        Job { app, id, existed, is_untyped: false, result: PhantomData }
     }
 
-    pub(super) fn cast<T>(self) -> Job<T> {
-        Job::new(self.app, self.id)
+    /// Returns `true` if the submit has found or replaced the job by its key, instead of creating
+    /// it.
+    pub fn existed(&self) -> bool {
+        self.existed
     }
 
     /// Returns the ID, by which [`App::job`] finds the job in any process.
@@ -104,9 +120,13 @@ impl<R: DeserializeOwned> Job<R> {
     /// and `INVALID_ARGUMENT` if the result does not have the type `R`. Also returns the errors of
     /// [`TaskQueue::result`](crate::TaskQueue::result).
     pub async fn result(&self) -> Result<R, Error> {
-        serde_json::from_slice(&result(&self.app, &self.id).await?).map_err(|error| {
-            invalid_argument(format!("cannot convert the result of job {}: {error}", self.id))
-        })
+        let invalid =
+            |it| invalid_argument(format!("cannot convert the result of job {}: {it}", self.id));
+        let json = result(&self.app, &self.id).await?;
+        if self.is_untyped {
+            check_integers(&json).map_err(invalid)?;
+        }
+        serde_json::from_slice(&json).map_err(|error| invalid(error.to_string()))
     }
 
     /// Waits like [`Job::result`], for up to `limit`.
@@ -183,6 +203,7 @@ fn info<'a>(app: &'a App, id: &'a TaskId) -> BoxFuture<'a, Result<Option<JobInfo
             worker: found.worker.clone(),
             cause: last.map(|last| last.cause),
             reason: last.map(|last| last.reason.clone()).unwrap_or_default(),
+            error_type: found.head.history.error_type().to_owned(),
             waits_for: WaitReason::obstacle(wait),
             progress: report.and_then(|report| serde_json::from_slice(&report.data).ok()),
         }))
@@ -196,7 +217,7 @@ fn missing(app: &App, id: &TaskId) -> Error {
 
 impl<R> Clone for Job<R> {
     fn clone(&self) -> Self {
-        Job::new(self.app.clone(), self.id.clone())
+        Job { app: self.app.clone(), id: self.id.clone(), ..*self }
     }
 }
 

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::stream::{BoxStream, StreamExt};
 use pinfold_client::{Client, Error};
 use tokio::sync::watch;
 
 use super::attempt::{Attempts, Cancellation, Notice, Run};
-use super::handlers::Functions;
+use super::handlers::HandlerTable;
 use super::{App, close};
-use crate::tasks::app::worker::{AppWorker, GRACE_PERIOD};
+use crate::tasks::runner::worker::AppWorker;
 use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
 use crate::tasks::worker::host::HostHandle;
 use crate::tasks::worker::outcome::HandlerOutcome;
@@ -24,7 +24,7 @@ const WARNING_DELAY: Duration = Duration::from_secs(2);
 struct Runner {
     app: App,
     host: Arc<HostHandle>,
-    functions: Functions,
+    functions: HandlerTable,
     /// The attempts by fencing token.
     attempts: Attempts,
 }
@@ -40,14 +40,14 @@ impl Drop for CancelOnDrop<'_> {
 
 pub(super) async fn work(
     app: &App,
-    functions: Functions,
+    functions: HandlerTable,
     concurrency: u32,
-    mut stop: BoxFuture<'_, ()>,
+    mut stop: BoxStream<'_, ()>,
 ) -> Result<(), Error> {
     let client = app.0.client_builder.clone().start(None)?;
     let joined = tokio::select! {
         biased;
-        () = &mut stop => Ok(None),
+        _ = stop.next() => Ok(None),
         joined = join(&client, app, &functions, concurrency) => joined.map(Some),
     };
     let outcome = match joined {
@@ -62,7 +62,7 @@ pub(super) async fn work(
 async fn join(
     client: &Client,
     app: &App,
-    functions: &Functions,
+    functions: &HandlerTable,
     concurrency: u32,
 ) -> Result<AppWorker, Error> {
     let host = app.0.definition.host().tasks(functions.names());
@@ -81,15 +81,18 @@ async fn join(
 async fn serve(
     worker: AppWorker,
     app: &App,
-    functions: Functions,
-    stop: BoxFuture<'_, ()>,
+    functions: HandlerTable,
+    mut stop: BoxStream<'_, ()>,
 ) -> Result<(), Error> {
     let (host, attempts) = (worker.worker().host().clone(), Attempts::default());
     let runner = Arc::new(Runner { app: app.clone(), host, functions, attempts });
     let remaining = CancelOnDrop(&runner.attempts);
     let drain = async {
-        stop.await;
-        worker.drain_within(GRACE_PERIOD).await
+        stop.next().await;
+        tokio::select! {
+            is_drained = worker.drain_within(app.0.grace) => is_drained,
+            _ = stop.next() => worker.drain_within(Duration::ZERO).await,
+        }
     };
     tokio::select! {
         () = runner.dispatch() => {}

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::App;
+use super::finite::check_finite;
 use super::job::Job;
 use crate::tasks::record::TaskId;
 
@@ -15,7 +16,7 @@ use crate::tasks::record::TaskId;
 /// [`Job::output`] returns one. Pass it as an argument, alone or in a `Vec`, to make the new job
 /// wait for that result. If a handler returns it, the handler's job ends as the other job ends.
 ///
-/// Any plain value converts into an `Output`, so a handler can return either.
+/// Any plain value or reference converts into an `Output`, so a handler can return either.
 pub struct Output<T> {
     /// The value, or the reason why JSON cannot represent it.
     encoded: Result<Encoded, String>,
@@ -80,17 +81,20 @@ impl<T> Output<T> {
 
 impl<T: Serialize + DeserializeOwned> From<T> for Output<T> {
     fn from(value: T) -> Output<T> {
+        Output::from(&value)
+    }
+}
+
+impl<T: Serialize> From<&T> for Output<T> {
+    fn from(value: &T) -> Output<T> {
         let encode = || {
-            let json = serde_json::to_string(&value).map_err(|error| error.to_string())?;
-            // serde_json writes a number that is not finite as `null`, without an error.
+            let json = serde_json::to_string(value)?;
             if json.contains("null") {
-                serde_json::from_str::<T>(&json).map_err(|error| {
-                    format!("JSON cannot represent the value, which may contain NaN: {error}")
-                })?;
+                check_finite(value)?;
             }
             Ok(Encoded { json, inputs: Vec::new() })
         };
-        Output::new(encode())
+        Output::new(encode().map_err(|error: serde_json::Error| error.to_string()))
     }
 }
 

@@ -61,9 +61,9 @@ pub struct AppDefinition {
     #[serde(default)]
     pub abilities: Vec<String>,
     pub tasks: Vec<TaskDefinition>,
-    /// The schedules, which only an App in Python or Node declares.
+    /// The schedules. Only an App in Python or Node sends this field.
     #[serde(default, skip_serializing)]
-    pub schedules: Vec<ScheduleDefinition>,
+    pub schedules: Option<Vec<ScheduleDefinition>>,
     /// A distinct name for each outbox. The child answers [`SupervisorMessage::Query`] for them.
     #[serde(default)]
     pub outboxes: Vec<String>,
@@ -73,9 +73,13 @@ impl AppDefinition {
     /// Returns the host that runs this application's schedules, master and worker.
     pub fn host(&self) -> AppHost {
         let period = |ms: Option<u64>| ms.filter(|ms| *ms > 0).map(Duration::from_millis);
-        AppHost::new(&self.root)
-            .tasks(self.tasks.iter().map(|task| &task.name))
-            .schedules(self.schedules.iter().cloned())
+        let alias = |task: &TaskDefinition| Some((task.name.clone(), task.alias_of.clone()?));
+        let host = match self.schedules.clone() {
+            Some(schedules) => AppHost::new(&self.root).schedules(schedules),
+            None => AppHost::new(&self.root).without_declarations(),
+        };
+        host.tasks(self.tasks.iter().map(|task| &task.name))
+            .aliases(self.tasks.iter().filter_map(alias))
             .abilities(&self.abilities)
             .keep_results(period(self.keep_results_ms))
             .keep_failed(period(self.keep_failed_ms))

@@ -58,7 +58,7 @@ pub trait Parameters: sealed::Sealed + Sized + Send + 'static {
 }
 
 /// The arguments for a task with the parameters `P`. They are a tuple in which each element is a
-/// value or an [`Output`] of the parameter's type. This trait is sealed.
+/// value of the parameter's type, a reference to one or an [`Output`]. This trait is sealed.
 pub trait Arguments<P>: sealed::Sealed + Send {
     #[doc(hidden)]
     fn into_array(self) -> Output<Value>;

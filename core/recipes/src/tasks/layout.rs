@@ -23,6 +23,7 @@
 //! <root>/paused                  persistent: pauses the queue while it exists
 //! <root>/functions/paused-<name> persistent: pauses one function while it exists
 //! <root>/functions/limit-<name>  persistent: the limit on one function
+//! <root>/aliases                 persistent: the former names of an App's tasks
 //! <root>/resting/<id>            persistent: pauses one worker while it exists
 //! <root>/keep-ids                persistent: makes replays keep IDs once there is a workflow
 //! ```
@@ -227,6 +228,10 @@ impl Layout {
             Setting::Limit => "limit-",
         };
         append_key(self.path(&["functions", prefix]), name)
+    }
+
+    pub(crate) fn aliases(&self) -> String {
+        self.path(&["aliases"])
     }
 
     pub(crate) fn schedules(&self) -> String {

@@ -6,6 +6,7 @@
 
 pub(crate) mod assignment_request;
 pub(crate) mod backlog;
+pub(crate) mod call_receipts;
 pub(crate) mod event;
 pub(crate) mod expiry;
 mod failed_tasks;
@@ -15,7 +16,6 @@ pub(crate) mod leader_loop;
 pub(crate) mod limiter;
 pub(crate) mod master;
 pub(crate) mod pins;
-pub(crate) mod receipts;
 pub(crate) mod requests;
 pub(crate) mod scheduler;
 pub(crate) mod schedules;

@@ -5,7 +5,9 @@
 
 pub(crate) mod deadlines;
 pub(crate) mod delays;
+pub(crate) mod error_kind;
 pub(crate) mod isolation;
+pub(crate) mod job_key;
 pub(crate) mod offers;
 pub(crate) mod options;
 pub(crate) mod outbox;

@@ -2,6 +2,8 @@
 //!
 //! The actors and the handles share them.
 
+pub(crate) mod aliases;
+pub(crate) mod call_receipts;
 pub(crate) mod clock;
 pub(crate) mod controls;
 pub(crate) mod dead_letter;
@@ -13,12 +15,12 @@ pub(crate) mod locate;
 pub(crate) mod marked;
 pub(crate) mod metrics;
 pub(crate) mod overlap;
-pub(crate) mod receipts;
 pub(crate) mod reclaim;
 pub(crate) mod replay;
 pub(crate) mod retention;
 pub(crate) mod retry;
 pub(crate) mod row_receipts;
+pub(crate) mod scan;
 pub(crate) mod settlement;
 pub(crate) mod status;
 pub(crate) mod submission;

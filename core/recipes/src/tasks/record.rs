@@ -7,7 +7,9 @@
 //! that this release does not know. That applies to its top level only. The nested objects
 //! (`backoff`, `limits`, `last`, `last_error_type` and `cancelled`) must not gain fields.
 
+pub(crate) mod aliases;
 pub(crate) mod arguments;
+pub(crate) mod call_receipt;
 pub(crate) mod compact;
 pub(crate) mod error_type;
 mod fields;
@@ -19,7 +21,6 @@ pub(crate) mod mark;
 pub(crate) mod metadata;
 pub(crate) mod needs;
 pub(crate) mod pointers;
-pub(crate) mod receipt;
 pub(crate) mod row_id;
 pub(crate) mod starts;
 pub(crate) mod window;

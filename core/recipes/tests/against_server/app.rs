@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorCode, ErrorKind, Options};
-use pinfold_recipes::app::{App, Attempt, AttemptError, Handlers, Job, JobState, Output, Task};
+use pinfold_recipes::app::{
+    App, Attempt, AttemptError, Binary, Handlers, Job, JobState, Output, Task,
+};
 use pinfold_recipes::{Cause, TaskOptions, TaskQueue};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
@@ -115,6 +117,19 @@ async fn outputs_link_jobs_and_a_handler_can_return_one() {
 }
 
 #[tokio::test]
+async fn binary_data_is_base64_and_can_be_submitted_by_reference() {
+    const REVERSE: Task<(Binary,), Binary> = Task::new("reverse");
+    let fixture = Fixture::start();
+    let root = fixture.root("app");
+    let (app, queue) = (app(&fixture, &root), TaskQueue::new(fixture.client().await, &root));
+    let reverse = async |_, (Binary(data),)| Ok(Binary(data.into_iter().rev().collect()));
+    let _working = Working::start(&app, Handlers::new().task(REVERSE, reverse), 1);
+    let job = app.submit(REVERSE, (&Binary(vec![0, 255]),)).await.unwrap();
+    assert_eq!(job.result().await.unwrap(), Binary(vec![255, 0]));
+    assert_eq!(queue.result(job.id()).await.unwrap(), r#""/wA=""#);
+}
+
+#[tokio::test]
 async fn errors_and_panics_fail_the_attempt() {
     const FAIL: Task<(String,), f64> = Task::new("fail");
     let (_fixture, app) = start();
@@ -150,6 +165,7 @@ async fn a_job_that_does_not_fit_fails_unless_another_worker_accepts_it() {
         (r#"{"args": [1]}"#, "argument 2 is missing"),
         (r#"{"args": [1, 2, 3]}"#, "the job has 3, but the handler takes 2"),
         (r#"{"args": [1], "kwargs": {"y": 2}}"#, r#"pass the argument "y" by position"#),
+        (r#"{"args": [1, 18446744073709551617]}"#, "does not fit into 64 bits"),
         ("[[1, 2]]", "the payload must have the form"),
     ] {
         let id = queue.submit_with(payload.into(), TaskOptions::new().name("add")).await.unwrap();
@@ -308,12 +324,14 @@ async fn a_worker_cancels_its_handler_in_an_outage_and_continues_afterwards() {
 #[tokio::test]
 async fn invalid_calls_are_rejected_before_anything_is_sent() {
     const SCALE: Task<(f64,), f64> = Task::new("scale");
+    const MAYBE: Task<(Option<f64>,), ()> = Task::new("maybe");
     let app = App::builder("/app").hosts("127.0.0.1:1").build().unwrap();
     let work = async |handlers, slots| app.work_until(handlers, slots, async {}).await.unwrap_err();
     let named = TaskOptions::new().name("other");
     for (error, fragment) in [
         (App::new("app").unwrap_err(), "invalid root"),
         (app.submit(SCALE, (f64::NAN,)).await.unwrap_err(), "task scale: argument 1"),
+        (app.submit(MAYBE, (Some(f64::NAN),)).await.unwrap_err(), "task maybe: argument 1"),
         (app.submit_with(SCALE, (1.0,), named).await.unwrap_err(), "leave it unset"),
         (app.job(SCALE, "17").await.unwrap_err(), "invalid job ID"),
         (work(Handlers::new(), 1).await, "no handlers"),

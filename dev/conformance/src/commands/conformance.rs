@@ -7,14 +7,14 @@ mod double_execution;
 mod wire;
 
 use super::fail_if_any;
-use crate::case::{self, Case};
+use crate::case::{Case, Subject};
 use crate::gaps;
 use crate::matrix::Matrix;
 use crate::servers::{Server, can_run_zookeeper};
 use anyhow::{Result, bail, ensure};
 use clap::ValueEnum;
 use std::process::{ExitCode, Stdio};
-use xtask::build::languages::{self, LANGUAGES, Program};
+use xtask::build::languages::{LANGUAGES, Program};
 use xtask::build::zookeeper;
 use xtask::step;
 
@@ -27,6 +27,9 @@ pub(crate) struct Args {
     /// Run only the cases whose name contains this text
     #[arg(long)]
     case: Option<String>,
+    /// Run only the cases for jobs
+    #[arg(long)]
+    jobs: bool,
     /// Also run the cases against this running server
     #[arg(long, value_name = "HOST:PORT")]
     also: Option<String>,
@@ -74,19 +77,27 @@ fn run_selected(args: &Args) -> Result<()> {
     if args.late {
         return double_execution::run(&args.selected_languages(), only);
     }
-    run_cases(args, only)?;
-    // `--case` and `--driver` apply only to the cases. If either option is set, we skip the
+    if !args.jobs {
+        run_cases(args, Subject::Client, only)?;
+    }
+    if args.jobs || args.driver.is_none() {
+        run_cases(args, Subject::Jobs, only)?;
+    }
+    // `--jobs`, `--case` and `--driver` apply only to the cases. If one of them is set, we skip the
     // remaining tests. If the user selected languages, we skip the wire suite.
-    if args.case.is_some() || args.driver.is_some() {
+    if args.jobs || args.case.is_some() || args.driver.is_some() {
         return Ok(());
     }
     double_execution::run(&args.selected_languages(), only)?;
     if args.languages.is_empty() { wire::run_on_servers(&args.wire, only) } else { Ok(()) }
 }
 
-fn run_cases(args: &Args, only: Option<Server>) -> Result<()> {
-    let (cases, drivers) = (args.selected_cases()?, args.build_drivers()?);
-    let mut matrix = Matrix::new(&cases);
+fn run_cases(args: &Args, subject: Subject, only: Option<Server>) -> Result<()> {
+    let cases = args.selected_cases(subject)?;
+    if cases.is_empty() {
+        return Ok(());
+    }
+    let (drivers, mut matrix) = (args.build_drivers(subject)?, Matrix::new(subject, &cases));
     for server in Server::select(only, "the conformance cases") {
         let running = server.start(&[], Stdio::inherit())?;
         matrix.run(&drivers, &server.to_string(), running.address());
@@ -102,11 +113,12 @@ fn run_cases_on_releases(args: &Args, releases: &[&str]) -> Result<()> {
     if !can_run_zookeeper("the cases for older releases") {
         return Ok(());
     }
-    let (cases, drivers) = (args.selected_cases()?, args.build_drivers()?);
+    let (cases, drivers) =
+        (args.selected_cases(Subject::Client)?, args.build_drivers(Subject::Client)?);
     let mut failures = Vec::new();
     for version in releases {
         let running = zookeeper::start_with(version, "")?;
-        let mut matrix = Matrix::new(&cases);
+        let mut matrix = Matrix::new(Subject::Client, &cases);
         matrix.run(&drivers, version, running.server.address());
         matrix.accept_gaps(|case| gaps::reason(case, version));
         failures.extend(report(&matrix).err().map(|error| format!("{version}: {error:#}")));
@@ -130,21 +142,21 @@ impl Args {
         LANGUAGES.iter().copied().filter(is_selected).collect()
     }
 
-    fn selected_cases(&self) -> Result<Vec<Case>> {
-        let mut cases = case::load_all()?;
+    fn selected_cases(&self, subject: Subject) -> Result<Vec<Case>> {
+        let mut cases = subject.load_cases()?;
         cases.retain(|case| self.case.as_ref().is_none_or(|text| case.name.contains(text)));
         cases.retain(|case| !self.quick || gaps::depends_on_release(&case.name));
         Ok(cases)
     }
 
-    fn build_drivers(&self) -> Result<Vec<Program>> {
+    fn build_drivers(&self, subject: Subject) -> Result<Vec<Program>> {
         if let Some(line) = &self.driver {
             let command = line.split(' ').map(str::to_owned).collect();
             return Ok(vec![Program { language: "own", command }]);
         }
         let build = |language| {
             eprintln!("building the {language} driver");
-            languages::driver(language)
+            subject.build_driver(language)
         };
         self.selected_languages().into_iter().map(build).collect()
     }

@@ -309,7 +309,7 @@ const PREAMBLE: &str = "\
  * Threads. Every function may be called from any thread, including in exit handlers and static
  * destructors. Callbacks and handlers have the default stack size of a pthread, and at least 2 MiB.
  * The library's threads block signals, so signal handlers run on the application's threads. A
- * process spawned from a callback or a handler inherits the blocked signals. Unblock them with
- * sigprocmask between fork and exec.
+ * process spawned from a callback inherits the blocked signals. Unblock them with sigprocmask
+ * between fork and exec. An App's handler has the signal mask of its worker's caller instead.
  */
 ";

@@ -99,13 +99,18 @@ fn task_options(out: &mut String) {
     let mut kinds = String::new();
     out.push_str("\n\nclass PlainTaskOptions(TypedDict, total=False):\n");
     for arg in options.filter(|arg| !SPECIAL_IN_APP.contains(&arg.name)) {
+        let is_key = arg.name.ends_with("_key");
         let (name, kind) = match arg.name.strip_suffix("_ms") {
             Some(name) => (name, "Duration"),
+            None if is_key => (arg.name, "str | Callable[..., object]"),
             None => (arg.name, argument_type(arg.kind)),
         };
         let _ = writeln!(out, "    {name}: {kind} | None\n    \"\"\"{}\"\"\"", task_doc(arg));
-        let kind = if name == arg.name { kind_name(arg.kind, false) } else { kind };
-        let kind = if arg.kind == Kind::U32 && name == arg.name { "count" } else { kind };
+        let kind = match (is_key, name == arg.name) {
+            (true, _) => "key",
+            (false, true) => kind_name(arg.kind, false),
+            (false, false) => kind,
+        };
         let _ = writeln!(kinds, "    \"{name}\": (\"{}\", \"{kind}\"),", arg.name);
     }
     out.push_str("\n\n# For each of these options, its name in the API table and its type.\n");

@@ -38,6 +38,11 @@ pub fn driver(language: &str) -> Result<Program> {
     tool(language, "pinfold-driver", &format!("dev/conformance/drivers/{language}/driver"))
 }
 
+/// Builds the driver that runs the conformance cases for jobs through the App of a language.
+pub fn job_driver(language: &str) -> Result<Program> {
+    tool(language, "pinfold-job-driver", &format!("dev/conformance/drivers/{language}/jobs"))
+}
+
 /// Builds the client program of `cargo x chaos outages` for a language.
 pub fn outages(language: &str) -> Result<Program> {
     tool(language, "pinfold-outages", "dev/chaos/programs/outages")

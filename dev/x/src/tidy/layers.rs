@@ -11,10 +11,22 @@ use std::path::Path;
 /// Each layered directory, with its modules from lowest to highest. A module may import only from
 /// itself and from lower layers. Unlisted modules are not checked.
 const LAYERS: &[(&str, &[&str])] = &[
-    ("core/recipes/src", &["base", "lock", "data", "queue", "tasks", "inspect", "testing", "app"]),
+    ("core/recipes/src", &["base", "lock", "data", "queue", "tasks", "app"]),
     (
         "core/recipes/src/tasks",
-        &["record", "layout", "model", "operations", "master", "worker", "claim", "handles", "app"],
+        &[
+            "record",
+            "layout",
+            "model",
+            "operations",
+            "master",
+            "worker",
+            "claim",
+            "handles",
+            "runner",
+            "inspect",
+            "memory",
+        ],
     ),
     (
         "server/src",

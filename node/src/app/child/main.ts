@@ -123,23 +123,21 @@ function rejectOnUncaughtError<Result>(step: () => Promise<Result>): Promise<Res
 
 /** Returns the fields of the `ready` frame. */
 function describeApp(app: App): Record<string, unknown> {
-  const { root, retention, abilities, definitions, outboxes } = app.manifest();
+  const { root, retention, abilities, definitions, schedules, outboxes } = app.manifest();
   return {
     confirms_starts: true,
     queues_starts: true,
     withholds_partial_results: true,
     root,
     ...app.connection.describe(),
-    keep_results_ms: retention.keepResultsMs,
-    keep_failed_ms: retention.keepFailedMs,
-    max_results: retention.maxResults,
+    ...retention,
     abilities,
     tasks: definitions.map(({ name, isExclusive, aliasOf }) => ({
       name,
       is_async: !isExclusive,
       alias_of: aliasOf,
     })),
-    schedules: definitions.flatMap(({ schedules }) => schedules),
+    schedules: JSON.parse(schedules()),
     outboxes: outboxes.map(({ name }) => name),
   };
 }

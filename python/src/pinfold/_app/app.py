@@ -19,6 +19,7 @@ from .importing import refuse_during_import
 from .job import Job, JsonData
 from .json_form.serializer import Conversions, Serializer
 from .json_form.signature import Signature, any_call
+from .json_form.values import warn_of_change
 from .local_worker import LocalWorker
 from .options import (
     DefinitionOptions,
@@ -114,19 +115,17 @@ class App(Scheduling):
             raise TypeError(f"hosts must be a str such as 'zk1:2181,zk2:2181', not {kind}")
         self.root = root
         """The path of the queue."""
-        self._retention = Retention.of(keep_results, keep_failed, max_results)
+        self._retention = Retention(keep_results, keep_failed, max_results)
         self._abilities = to.words("abilities", abilities)
-        self._max_waiting = max_waiting
         if max_waiting is not None and not (isinstance(max_waiting, int) and max_waiting > 0):
             raise ValueError(f"max_waiting is {max_waiting!r}, but must be a positive int or None")
         self._submit_timeout = timeout_seconds("submit_timeout", submit_timeout)
         self._serializer = Serializer(serializer)
-        self._task_defaults = check_defaults("task_defaults", task_defaults)
-        expectation = self._retention.expectation(root, keep_results is not DEFAULT_KEEP_RESULTS)
+        self._templates = check_defaults("task_defaults", task_defaults, max_waiting)
+        self._task_defaults = dict(task_defaults or {})
+        expectation = self._retention.expectation(root)
         self._connection = Connection(root, hosts, client_options, expectation)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
-        self._warnings: set[str] = set()
-        self._schedules: dict[str, tuple[DefinedTask[..., Any], dict[str, Any]]] = {}
         self._hooks = Hooks()
         self._outboxes: list[Outbox] = []
         # Functions that define further tasks. Only a process that runs a worker calls them.
@@ -197,6 +196,8 @@ class App(Scheduling):
                 "rename one function, or use @app.task(name=...)"
             )
         self._tasks |= dict.fromkeys(task._names, task)
+        task._template.define()
+        self._emit_warnings()
         return task
 
     @overload
@@ -329,12 +330,15 @@ class App(Scheduling):
             self._loaders[0]()
             del self._loaders[0]
 
-    def _describe_schedules(self) -> list[dict[str, Any]]:
-        """Returns the schedules for the core. By now, every ``on_failure`` task is defined."""
-        return [
-            schedule | {"options": schedule["options"] | task._app_options()}
-            for task, schedule in self._schedules.values()
-        ]
+    def _describe_schedules(self) -> str:
+        """Returns the schedules as JSON. By now, every ``on_failure`` task is defined."""
+        schedules = self._templates.schedules()
+        self._emit_warnings()
+        return schedules
+
+    def _emit_warnings(self) -> None:
+        for message in self._templates.take_warnings():
+            warn_of_change(message)
 
     def _check_has_tasks(self) -> None:
         if not self._tasks:

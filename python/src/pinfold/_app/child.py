@@ -26,7 +26,6 @@ from collections import deque
 from collections.abc import Coroutine, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import copy_context
-from dataclasses import asdict
 from functools import cached_property, partial
 from json.encoder import encode_basestring_ascii
 from typing import Any
@@ -344,7 +343,7 @@ def _ready(app: App) -> Frame:
         "withholds_partial_results": True,
         "root": app.root,
         **app._connection.describe(),
-        **asdict(app._retention),
+        **app._retention.limits,
         "abilities": app._abilities,
         "tasks": [
             {
@@ -354,7 +353,7 @@ def _ready(app: App) -> Frame:
             }
             for name, task in tasks
         ],
-        "schedules": app._describe_schedules(),
+        "schedules": json.loads(app._describe_schedules()),
         "outboxes": [outbox._name for outbox in app._outboxes],
     }
 

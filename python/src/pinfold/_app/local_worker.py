@@ -28,7 +28,6 @@ from .event_loop import (
     loop_of_thread,
     run_in_other_thread,
 )
-from .json_form.values import dump
 from .outbox.relay import relaying
 from .retry_on import find_unlisted
 from .task import AsyncTask, DefinedTask
@@ -152,7 +151,7 @@ class _Runner(Worker):
             self.task(name=name)(partial(self._attempt, task))
 
     def _start_op(self) -> Op:
-        app, retention = self._app, self._app._retention
+        app, retention = self._app, self._app._retention.limits
         return Op.recipe(
             "worker_serve_app",
             self.root,
@@ -160,10 +159,11 @@ class _Runner(Worker):
             self.capacity,
             to.words("abilities", self.abilities),
             list(self._named_handlers),
-            dump(app._describe_schedules()).decode(),
-            retention.keep_results_ms,
-            retention.keep_failed_ms,
-            retention.max_results,
+            app._describe_schedules(),
+            retention["keep_results_ms"],
+            retention["keep_failed_ms"],
+            retention["max_results"],
+            {name: task.name for name, task in app._tasks.items() if name != task.name},
         )
 
     def _attempt(self, task: DefinedTask[..., Any], it: Assignment) -> bytes:

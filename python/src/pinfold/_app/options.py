@@ -1,26 +1,25 @@
-"""The options of a task, and their conversion to the options of the queue."""
+"""The options of a task, and the conversion of their types and units for the core."""
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Callable, Collection, Mapping
 from datetime import datetime, timedelta, timezone, tzinfo
-from functools import partial
-from typing import TYPE_CHECKING, Any, Literal, SupportsIndex
+from typing import TYPE_CHECKING, Any, Literal, SupportsIndex, TypeVar
 
 from .. import _conversion as to
 from .._client.duration import Duration, to_milliseconds
 from .._client.table import PLAIN_TASK_OPTIONS, PlainTaskOptions
-from .._native import check_task_definition
-from .._recipes.tasks.queue import submit_options
-from .._vocabulary import InvalidArgumentError
+from .._native import Template, Templates
 from .job import Job, check_id
-from .retention import keep_result_ms
 from .retry_on import RetryOn, to_predicate
 
 if TYPE_CHECKING:
     from .job_info import JobFailure
     from .task import RemoteTask
+
+T = TypeVar("T")
 
 UNLIMITED_ATTEMPTS = 2**32 - 1
 """The limit that the core stores for ``max_attempts=math.inf``."""
@@ -82,24 +81,17 @@ class DefinitionOptions(TaskOptions, total=False):
     limit and a crash are always retried. By default, every exception is."""
 
 
-def check_defaults(subject: str, defaults: Mapping[str, Any] | None) -> dict[str, Any]:
-    """Checks options that are meant for every task, and returns a copy of them."""
+def check_defaults(
+    subject: str, defaults: Mapping[str, Any] | None, max_waiting: int | None = None
+) -> Templates:
+    """Checks options that are meant for every task, and returns the templates that have them."""
     if not isinstance(defaults, Mapping | None):
         raise TypeError(f"{subject} must be a dict of options, not {type(defaults).__name__}")
-    copy = dict(defaults or {})
-    queue_options("default", copy, subject)
-    timeout_seconds(f"{subject}: submit_timeout", copy.get("submit_timeout"))
-    to_predicate(f"{subject}: retry_on", copy.get("retry_on"))
-    return copy
-
-
-def defaults_for(names: Collection[str], defaults: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns the ``task_defaults`` for the task with these names."""
-    options = dict(defaults)
-    # The task that handles all failures must not receive its own.
-    if (handler := options.get("on_failure")) and _task_name("on_failure", handler) in names:
-        del options["on_failure"]
-    return options
+    options = {"max_waiting": max_waiting, **(defaults or {})}
+    templates = pass_options(subject, Templates, options)
+    timeout_seconds(f"{subject}: submit_timeout", options.get("submit_timeout"))
+    to_predicate(f"{subject}: retry_on", options.get("retry_on"))
+    return templates
 
 
 def refuse_retry_on(task: str, options: Mapping[str, Any]) -> None:
@@ -110,35 +102,25 @@ def refuse_retry_on(task: str, options: Mapping[str, Any]) -> None:
         )
 
 
-def queue_options(task: str, options: Mapping[str, Any], subject: str = "") -> dict[str, Any]:
-    """Checks a task's options and converts them to those of :meth:`TaskQueue.submit`.
+def pass_options(
+    subject: str, receive: Callable[[str, Template | None], T], options: Mapping[str, Any]
+) -> T:
+    """Checks the types of a task's options, and passes them to the core, which checks the values.
 
-    The values of ``key`` and ``limit_key`` can still be functions, and ``after`` can contain jobs.
-    ``submit_timeout`` and ``retry_on`` are left out. ``subject`` replaces the task in errors.
+    ``receive`` gets the options as JSON, and the task of ``on_failure``.
     """
-    subject = subject or f"task {task}"
-    converted: dict[str, Any] = {"name": task}
+    converted: dict[str, Any] = {}
     for name, value in options.items():
         if name in _NOT_STORED:
             continue
         if name not in _OPTIONS:
             valid = ", ".join([*_OPTIONS, *_NOT_STORED])
             raise TypeError(f"{subject} has no option {name!r}; valid options are {valid}")
-        if value is not None:
-            queue_name, convert = _OPTIONS[name]
-            converted[queue_name] = convert(f"{subject}: {name}", value)
-    if early := {name: converted[name] for name in converted.keys() & _CHECKED_EARLY}:
-        if callable(function := early.get("limit_key")):
-            early["limit_key"] = repr(function)
-        check_definition(subject, early)
-    return converted
-
-
-def check_definition(subject: str, options: dict[str, Any], is_scheduled: bool = False) -> None:
-    """Raises :class:`ValueError` if the core accepts no job with these options of the queue."""
+        table_name, convert = _OPTIONS[name]
+        converted[table_name] = None if value is None else convert(f"{subject}: {name}", value)
     try:
-        check_task_definition(is_scheduled, "/", b"", *submit_options(options))
-    except InvalidArgumentError as error:
+        return receive(json.dumps(converted), getattr(options.get("on_failure"), "_template", None))
+    except ValueError as error:
         raise ValueError(f"{subject}: {error}") from None
 
 
@@ -164,26 +146,44 @@ def zone_name(name: str, zone: str | tzinfo | None) -> str | None:
     return key
 
 
-def _integer(minimum: int, name: str, value: object) -> int:
+def to_integer(name: str, value: object) -> int:
+    """Checks the type of a count or a priority."""
     if not isinstance(value, SupportsIndex) or isinstance(value, bool):
         raise TypeError(f"{name} must be an int, not {type(value).__name__}")
-    if not minimum <= (number := value.__index__()) < 2**31:
-        raise ValueError(f"{name} is {number}, but must be between {minimum} and {2**31 - 1}")
-    return number
+    return value.__index__()
 
 
-def _attempts(name: str, value: object) -> int:
+def _attempts(name: str, value: object) -> int | str:
     if not isinstance(value, float):
-        return _integer(1, name, value)
+        return to_integer(name, value)
     if value != math.inf:
         raise TypeError(f"{name} must be an int, or math.inf for no limit, not {value}")
-    return UNLIMITED_ATTEMPTS
+    return "inf"
 
 
-def _number(name: str, value: object) -> float:
+def _number(name: str, value: object) -> float | str:
     if not isinstance(value, (int, float)):
         raise TypeError(f"{name} must be a number, not {type(value).__name__}")
-    return value
+    return float(value) if math.isfinite(value) else str(value)
+
+
+def _period(name: str, value: Duration) -> int | str:
+    if value is False:
+        return False
+    return "inf" if value == math.inf else to_milliseconds(name, value)
+
+
+def _strings(name: str, value: object) -> dict[str, str]:
+    if not isinstance(value, Mapping):
+        raise TypeError(f"{name}: expected a dict of strings, not {type(value).__name__}")
+    # An `on_submit` hook may still replace an optional value.
+    entries = {key: it for key, it in value.items() if it is not None}
+    for key, it in entries.items():
+        for part, text in (("name", key), ("value of", it)):
+            if not isinstance(text, str):
+                kind = type(text).__name__
+                raise TypeError(f"{name}: the {part} {key!r} must be a str, not {kind}")
+    return entries
 
 
 def _flag(name: str, value: object) -> bool:
@@ -197,13 +197,13 @@ def _word(_name: str, value: object) -> str:
     return value if isinstance(value, str) and value else repr(value)
 
 
-def _jobs(name: str, value: object) -> list[Job[Any] | str]:
+def _jobs(name: str, value: object) -> list[str]:
     if not isinstance(value, Collection) or isinstance(value, str):
         raise TypeError(f"{name} must be a list of jobs, not {type(value).__name__}")
     for item in value:
         if not isinstance(item, Job | str):
             raise TypeError(f"{name} must contain jobs or their IDs, not {item!r}")
-    return [item if isinstance(item, Job) else check_id(item) for item in value]
+    return [item.id if isinstance(item, Job) else check_id(item) for item in value]
 
 
 def _task_name(name: str, value: object) -> str:
@@ -221,30 +221,27 @@ def _instant(name: str, value: object) -> int:
     return math.ceil(value.timestamp() * 1000)
 
 
-def _key(name: str, value: Any) -> object:
+def _key(name: str, value: Any) -> str | bool:
     if not isinstance(value, str) and not callable(value):
         raise TypeError(f"{name} must be a str or a function, not {type(value).__name__}")
-    return value
+    return value if isinstance(value, str) else True
 
 
 _NOT_STORED = ("submit_timeout", "retry_on")
 
-# The options of the queue that are checked where they are given. `submit` checks the others.
-_CHECKED_EARLY = {
-    *("backoff_factor", "backoff_jitter", "key_until"),
-    *("limit_key", "max_running", "max_starts", "period_ms"),
-}
-
-# The function that checks and converts each type. The native module checks any other type.
+# The function that checks and converts each type of the API table.
 _CONVERTERS: dict[str, Callable[[str, Any], object]] = {
-    "count": partial(_integer, 1),
-    "int": partial(_integer, -(2**31)),
+    "bool": _flag,
+    "int": to_integer,
     "float": _number,
+    "str": _word,
+    "key": _key,
     "Duration": to_milliseconds,
     "list[str]": to.words,
+    "dict[str, str] | None": _strings,
 }
 
-# For each option, its name in the queue and the function that checks and converts its value.
+# For each option, its name in the API table and the function that checks and converts its value.
 _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "max_attempts": ("max_attempts", _attempts),
     "time_limit": ("start_to_close_ms", to_milliseconds),
@@ -258,9 +255,9 @@ _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "on_failure": ("on_failure", _task_name),
     "submit_once": ("submit_once", _flag),
     "limit_key": ("limit_key", _key),
-    "keep_result": ("keep_result_ms", keep_result_ms),
+    "keep_result": ("keep_result_ms", _period),
     **{
-        name: (queue_name, _CONVERTERS.get(kind, lambda _, value: value))
-        for name, (queue_name, kind) in PLAIN_TASK_OPTIONS.items()
+        name: (table_name, _CONVERTERS[kind])
+        for name, (table_name, kind) in PLAIN_TASK_OPTIONS.items()
     },
 }

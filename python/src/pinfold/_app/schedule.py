@@ -10,21 +10,11 @@ from typing import TYPE_CHECKING, Any, TypedDict
 
 from .._client.duration import Duration, to_milliseconds
 from .._vocabulary import MissedTimes
-from .job import Job
 from .job_info import to_arguments, to_time
-from .options import check_definition, zone_name
+from .options import zone_name
 
 if TYPE_CHECKING:
     from .task import RemoteTask
-
-SINGLE_USE = {
-    "key": "key",
-    "key_until": "key_until",
-    "replace": "replace",
-    "delay": "delay_ms",
-    "not_before": "not_before_ms",
-}
-"""The options that apply to a single submission, each with its name in the queue."""
 
 
 class ScheduleOptions(TypedDict, total=False):
@@ -92,29 +82,20 @@ def define_schedule(
         if not isinstance(value, kind):
             raise TypeError(f"schedule {name}: {option} must be {kind.__name__}, not {value!r}")
     every_ms = None if every is None else to_milliseconds(f"schedule {name}: every", every)
-    if not (cron or every_ms):
-        problem = "cron must not be empty" if every is None else "every must be positive"
-        raise ValueError(f"schedule {name}: {problem}")
     zone = zone_name(f"schedule {name}: zone", given.get("zone"))
-    if zone and cron is None:
-        raise ValueError(f"schedule {name}: zone applies only to cron=, not to every=")
     if isinstance(args, str | bytes | Mapping) or not isinstance(args, Iterable):
         raise TypeError(f"schedule {name}: args must be a tuple, not {args!r}")
-    payload, options = task._prepare(tuple(args), kwargs)
-    jobs = [*options.get("after", ()), *(it._job for it in options.get("inputs", {}).values())]
-    after = [it.id if isinstance(it, Job) else it for it in jobs]
-    check_definition(f"schedule {name}", {"after": after}, is_scheduled=True)
-    omitted = ("name", *SINGLE_USE.values())
+    call = task._prepare(tuple(args), kwargs, task._template.scheduled_functions())
     return {
         "name": name,
-        "task": task.name,
-        "payload": payload.decode(),
+        "payload": call.payload.decode(),
+        "keys": call.keys,
+        "has_inputs": bool(call.outputs),
         "cron": cron,
         "zone": zone,
         "every_ms": every_ms,
         "missed": MissedTimes(given.get("missed", MissedTimes.ONCE)).value,
         "skip_overlap": skip_overlap,
-        "options": {key: value for key, value in options.items() if key not in omitted},
     }
 
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Any
 
-from .._vocabulary import InvalidArgumentError
+from .._native import Templates
 from .connection import Call, complete
-from .json_form.values import dump
 from .management import Management
-from .schedule import SINGLE_USE, ScheduleInfo, ScheduleOptions, define_schedule, to_schedule_info
-from .task import DefinedTask, RemoteTask
+from .schedule import ScheduleInfo, ScheduleOptions, define_schedule, to_schedule_info
+from .task import RemoteTask
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 class Scheduling(Management):
     """The part of :class:`App` that manages schedules. Each method has a form for asyncio."""
 
-    _schedules: dict[str, tuple[DefinedTask[..., Any], dict[str, Any]]]
+    _templates: Templates
 
     def _task_named(self, name: str) -> RemoteTask[..., Any]:
         """Returns the task that is defined under ``name``, or else a remote one."""
@@ -82,29 +82,17 @@ class Scheduling(Management):
             raise TypeError(f"schedule {name}: task must be a task or its name, not {given!r}")
         if task._app.root != self.root:
             raise ValueError(f"schedule {name}: {task!r} is a task of another App")
-        # The options of the definition also serve its other jobs, so they are only left out.
-        defined = task._app._task_named(task.name)._options
-        for option in SINGLE_USE:
-            if (value := task._options.get(option)) and value != defined.get(option):
-                raise ValueError(f"schedule {name}: the jobs of a schedule cannot have {option}")
-        schedule = define_schedule(name, task, options)
-        self._check_undeclared(name)
-        schedule["options"] |= task._app_options()
-        await self._run(call, timeout, "schedule_add_undeclared", dump(schedule).decode())
+        schedule = json.dumps(define_schedule(name, task, options))
+        definition = task._template.added_schedule(schedule)
+        task._app._emit_warnings()
+        self._templates.check_undeclared(name)
+        await self._run(call, timeout, "schedule_add_undeclared", definition)
 
     async def _remove_schedule(self, call: Call, name: str, timeout: float | None) -> bool:
         existed: bool = await self._run(call, timeout, "schedule_remove_undeclared", name)
         if not existed:
-            self._check_undeclared(name)
+            self._templates.check_undeclared(name)
         return existed
 
     async def _list_schedules(self, call: Call, timeout: float | None) -> list[ScheduleInfo]:
         return [to_schedule_info(it) for it in await self._run(call, timeout, "schedule_describe")]
-
-    def _check_undeclared(self, name: str) -> None:
-        """Rejects the name of a declaration, which the core learns only when a worker starts."""
-        if declared := self._schedules.get(name):
-            raise InvalidArgumentError(
-                f'schedule "{name}" is declared in the code of task "{declared[0].name}"; change '
-                "or delete the declaration and restart the workers, or use another name"
-            )

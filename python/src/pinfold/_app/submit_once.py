@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from .._native import Receipts
+from .._native import CallReceipts, Op
 
 if TYPE_CHECKING:
     from .app import App
@@ -20,24 +19,13 @@ class SubmitOnce:
     """The submissions of one attempt of a job that has the option ``submit_once``."""
 
     def __init__(self, app: App, job: str) -> None:
-        self.app, self._receipts = app, Receipts(job)
+        self.app, self._receipts = app, CallReceipts(job)
         self._under_way: set[object] = set()
 
     @contextmanager
-    def receipts(
-        self, payloads: Sequence[bytes], each: Sequence[Mapping[str, Any]], inputs: Sequence[str]
-    ) -> Iterator[list[str]]:
+    def receipts(self, submit: Op) -> Iterator[list[str]]:
         """Yields the receipt of each call. If the block raises, a repeated call gets it again."""
-        taken = [
-            self._receipts.take(
-                options["name"],
-                options.get("key", ""),
-                _canonical(payload).encode(),
-                _canonical(inputs[index]) if inputs else "",
-                options.get("after", []),
-            )
-            for index, (payload, options) in enumerate(zip(payloads, each, strict=True))
-        ]
+        taken = self._receipts.take(submit)
         self._under_way.add(token := object())
         try:
             yield taken
@@ -59,8 +47,3 @@ class SubmitOnce:
         """Waits like :meth:`wait`, without blocking the event loop."""
         while self._under_way:  # noqa: ASYNC110 - other threads can submit too
             await asyncio.sleep(_POLL_SECONDS)
-
-
-def _canonical(text: str | bytes) -> str:
-    """Sorts the keys of JSON text, because their order can differ between attempts."""
-    return json.dumps(json.loads(text), sort_keys=True)

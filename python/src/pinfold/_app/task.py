@@ -4,23 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import json
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from datetime import tzinfo
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, TypeVar, overload
 from weakref import WeakValueDictionary
 
 from .._client.duration import Duration
-from .._native import Op, check_metadata, job_key
-from .._recipes.tasks.queue import submit_options
+from .._native import Op, Template, check_metadata
 from .._vocabulary import MissedTimes
 from .attribution import find_record
 from .connection import Call, complete, within
 from .job import Job
 from .json_form.output import Output
 from .json_form.signature import Signature
-from .json_form.values import dump, warn_of_change
-from .options import TaskOptions, defaults_for, queue_options, refuse_retry_on, timeout_seconds
+from .json_form.values import dump
+from .options import TaskOptions, pass_options, refuse_retry_on, timeout_seconds
 from .outbox.libraries import AsyncConnection, is_async
 from .outbox.writing import submit_in
 from .retry_on import to_predicate
@@ -35,16 +36,21 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 
-_NOT_PLAIN = ("inputs", "after", "on_failure", "key")
-"""The options that need the arguments or the reply of ``task_queue_submit_each``, or a link."""
-
-_DEPENDENT_OPTIONS = {
-    "key": ("key_until", "replace"),
-    "limit_key": ("max_running", "max_starts", "period_ms"),
-}
-_LOSSES = {"key": "its key", "limit_key": "its limits", "after": "its option after"}
-
 _linking: WeakValueDictionary[tuple[object, str], asyncio.Lock] = WeakValueDictionary()
+
+
+class PreparedCall(NamedTuple):
+    """A call that is ready to be sent."""
+
+    payload: bytes
+    keys: list[str]
+    """The results of the options that are functions."""
+    outputs: dict[str, Output]
+    """The placeholders among the arguments, by JSON pointer."""
+    metadata: dict[str, str] | None = None
+    """The metadata, if it replaces that of the task."""
+    id: str = ""
+    """A framework's ID for the job, which replaces its key."""
 
 
 class Batch(NamedTuple):
@@ -76,60 +82,24 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         """The name by which workers find the task's function."""
         self._app, self._function = app, function
         self._signature = Signature(name, function, app._serializer, isinstance(self, DefinedTask))
-        self._set_options({**defaults_for(self._names, app._task_defaults), **options})
+        receive = functools.partial(app._templates.template, list(self._names))
+        template = pass_options(f"task {name}", receive, options)
+        defaults = dict(app._task_defaults)
+        if not template.has_on_failure():
+            defaults.pop("on_failure", None)
+        self._set_options(template, {**defaults, **options})
 
-    def _set_options(self, options: Mapping[str, Any]) -> None:
-        self._options = dict(options)
-        self._queue_options = queue_options(
-            self.name, {"max_waiting": self._app._max_waiting, **options}
-        )
-        # The API table lacks this option, so `_app_options` passes it.
-        self._queue_options.pop("submit_once", None)
-        if isinstance(handler := options.get("on_failure"), RemoteTask):
-            if handler._app.root != self._app.root:
-                problem = f"on_failure is {handler!r}, a task of another App"
-                raise ValueError(f"task {self.name}: {problem}")
-            handler._options_on_failure_of(self.name)
+    def _set_options(self, template: Template, options: dict[str, Any]) -> None:
+        """Keeps a template, and the options that only this process can apply."""
+        self._template, self._options = template, options
+        self._functions = template.functions()
+        self._after = [it for it in options.get("after") or () if isinstance(it, Job)]
+        handler = options.get("on_failure")
+        if isinstance(handler, RemoteTask) and handler._app.root != self._app.root:
+            raise ValueError(f"task {self.name}: on_failure is {handler!r}, a task of another App")
         own = timeout_seconds(f"task {self.name}: submit_timeout", options.get("submit_timeout"))
         self._submit_timeout = own or self._app._submit_timeout
-
-    def _options_on_failure_of(self, failed: str) -> dict[str, Any]:
-        """Returns the options with which the core submits this task when a job fails."""
-        options = {name: it for name, it in self._queue_options.items() if name != "name"}
-        unusable = [name for name in ("key", "limit_key") if callable(options.get(name))]
-        unusable += ["after"] if options.pop("after", None) else []
-        omitted = [it for name in unusable for it in (name, *_DEPENDENT_OPTIONS.get(name, ()))]
-        options = {name: it for name, it in options.items() if name not in omitted}
-        if unusable:
-            self._warn_of_omission(failed, unusable)
-        if options.get("key"):
-            options["key"] = job_key(self.name, options["key"])
-        return options
-
-    def _warn_of_omission(self, failed: str, unusable: Sequence[str]) -> None:
-        """Warns once. An error would break the programs of releases that ignored these options."""
-        lost = " and ".join(_LOSSES[name] for name in unusable)
-        remedy = ", ".join(f"{it}=None" if it == "after" else f'{it}="..."' for it in unusable)
-        message = (
-            f"task {failed}: the on_failure task {self.name} is submitted without {lost}, because "
-            f"a failure can neither call a function nor wait for jobs; pass "
-            f"{self.name}.options({remedy}) as on_failure"
-        )
-        if message not in self._app._warnings:
-            warn_of_change(message)
-            self._app._warnings.add(message)
-
-    def _app_options(self, enclosing: tuple[RemoteTask[..., Any], ...] = ()) -> dict[str, Any]:
-        """Returns the options that only an App has. ``enclosing`` has failed before this task."""
-        options: dict[str, Any] = {"submit_once": True} if self._options.get("submit_once") else {}
-        handler = self._options.get("on_failure")
-        if isinstance(handler, str):
-            is_known = handler in self._app._tasks or self._app._task_defaults
-            handler = self._app._task_named(handler) if is_known else None
-        if handler is not None and self not in enclosing:
-            nested = handler._app_options((*enclosing, self))
-            options["on_failure_options"] = handler._options_on_failure_of(self.name) | nested
-        return options
+        self._app._emit_warnings()
 
     def options(self, **options: Unpack[TaskOptions]) -> Self:
         """Returns a copy of the task in which ``options`` override those of the definition.
@@ -137,13 +107,11 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         For example, ``add.options(priority=5).submit(1, 2)``.
         """
         refuse_retry_on(self.name, options)
-        defined = self._app._tasks.get(self.name)
-        if defined and defined._options.get("submit_once") and not options.get("submit_once", True):
-            raise ValueError(f"task {self.name}: a call cannot turn off its submit_once")
+        template = pass_options(f"task {self.name}", self._template.with_options, options)
         # `copy.copy` would return the task itself, because a defined task is pickled by name.
         changed = object.__new__(type(self))
         vars(changed).update(vars(self))
-        changed._set_options({**self._options, **options})
+        changed._set_options(template, {**self._options, **options})
         return changed
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Job[R]:
@@ -219,38 +187,33 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         return Job(self._app._connection, self._app.root, id, self._signature, existed=existed)
 
     def _prepare(
-        self, args: tuple[Any, ...], kwargs: Mapping[str, Any]
-    ) -> tuple[bytes, dict[str, Any]]:
-        """Returns the payload and the options for a call, with its outputs as ``inputs``."""
+        self, args: tuple[Any, ...], kwargs: Mapping[str, Any], functions: Sequence[str]
+    ) -> PreparedCall:
+        """Serializes a call, and calls the options that ``functions`` names."""
         outputs: dict[str, Output] = {}
-        payload = self._signature.encode_call(args, kwargs, outputs)
-        options = dict(self._queue_options)
-        if outputs:
-            options["inputs"] = outputs
-        for name in ("key", "limit_key"):
-            if callable(function := options.get(name)):
-                bound = self._signature.bind(args, kwargs)
-                bound.apply_defaults()
-                key = function(*bound.args, **bound.kwargs)
-                if key is None or key == "":
-                    raise ValueError(f"task {self.name}: the {name} function returned {key!r}")
-                options[name] = str(key)
-        if options.get("key"):
-            options["key"] = job_key(self.name, options["key"])
-        return payload, options
+        payload, keys = self._signature.encode_call(args, kwargs, outputs), []
+        for name in functions:
+            bound = self._signature.bind(args, kwargs)
+            bound.apply_defaults()
+            key = self._options[name](*bound.args, **bound.kwargs)
+            if key is None or key == "":
+                raise ValueError(f"task {self.name}: the {name} function returned {key!r}")
+            keys.append(str(key))
+        return PreparedCall(payload, keys, outputs)
 
     def _prepare_job(
         self, args: tuple[Any, ...], kwargs: Mapping[str, Any], submission: ExitStack
-    ) -> tuple[bytes, dict[str, Any]]:
+    ) -> PreparedCall:
         """Prepares a call that is about to be submitted, which the ``on_submit`` hooks see.
 
         The caller unwinds ``submission`` once the job has been stored or refused.
         """
-        payload, options = self._prepare(args, kwargs)
-        if (hooks := self._app._hooks).on_submit:
-            options["metadata"] = hooks.metadata_of(self.name, options.get("metadata"), submission)
-            check_metadata(options["metadata"])
-        return payload, options
+        prepared = self._prepare(args, kwargs, self._functions)
+        if not (hooks := self._app._hooks).on_submit:
+            return prepared
+        metadata = hooks.metadata_of(self.name, self._options.get("metadata"), submission)
+        check_metadata(metadata)
+        return prepared._replace(metadata=metadata)
 
     def _check_origin(self, jobs: Iterable[Job[Any]]) -> None:
         """Rejects a job of another queue, whose ID would name an unrelated job in this one."""
@@ -263,94 +226,70 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
                     f"queue; a job can only depend on jobs in {app.root} on the same servers"
                 )
 
-    async def _link_in_order(self, call: Call, each: Sequence[dict[str, Any]]) -> None:
+    async def _link_in_order(self, call: Call, calls: Sequence[PreparedCall]) -> None:
         """Keeps a call with a key from overtaking an earlier one that :meth:`_link` has delayed."""
-        if "key" not in each[0] or call != self._app._connection.submit_async:
-            return await self._link(call, each)
+        if not self._options.get("key") or call != self._app._connection.submit_async:
+            return await self._link(call, calls)
         async with _linking.setdefault((asyncio.get_running_loop(), self.name), asyncio.Lock()):
-            return await self._link(call, each)
+            return await self._link(call, calls)
 
-    async def _link(self, call: Call, each: Sequence[dict[str, Any]]) -> None:
-        """Checks the jobs that some calls depend on, and replaces those in ``after`` with IDs."""
-        after = each[0].get("after", ())
-        jobs = [it for it in after if isinstance(it, Job)]
-        jobs += [it._job for options in each for it in options.get("inputs", {}).values()]
-        if not jobs and not after:
+    async def _link(self, call: Call, calls: Sequence[PreparedCall]) -> None:
+        """Checks the jobs that some calls depend on."""
+        jobs = self._after + [it._job for each in calls for it in each.outputs.values()]
+        if not jobs:
             return
         self._check_origin(jobs)
         timed = within(call, self._submit_timeout)
         for job in jobs:
             await job._check_task(timed)
-        ids = [it.id if isinstance(it, Job) else it for it in after]
-        for options in each:
-            options["after"] = ids
 
     async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
         with ExitStack() as submission:
-            return await self._send(call, *self._prepare_job(args, kwargs, submission), submission)
-
-    async def _send(
-        self, call: Call, payload: bytes, options: dict[str, Any], submission: ExitStack
-    ) -> Job[R]:
-        """Stores a job that :meth:`_prepare_job` has prepared."""
-        is_plain = options.keys().isdisjoint(_NOT_PLAIN) and "submit_once" not in self._options
-        if not is_plain or self._app._test_queue is not None or find_record(self._app):
-            return (await self._send_many(call, [payload], [dict(options)], submission))[0]
-        op = Op.recipe("task_queue_submit", self._app.root, payload, *submit_options(options))
-        return self._own_job(await call(op, self._submit_timeout))
+            prepared = self._prepare_job(args, kwargs, submission)
+            return (await self._send(call, [prepared], submission))[0]
 
     async def _submit_many(self, call: Call, calls: Iterable[tuple[Any, ...]]) -> list[Job[R]]:
-        if isinstance(self._queue_options.get("key"), str):
-            raise ValueError(f"task {self.name}: submit_many needs a function as key, not a string")
-        payloads, each = [], []
+        prepared = []
         with ExitStack() as submission:
             for args in calls:
                 if not isinstance(args, tuple):
                     problem = f"submit_many takes a tuple of arguments for each call, not {args!r}"
                     raise TypeError(f"task {self.name}: {problem}")
-                payload, options = self._prepare_job(args, {}, submission)
-                payloads.append(payload)
-                each.append(options)
-            return await self._send_many(call, payloads, each, submission) if each else []
+                prepared.append(self._prepare_job(args, {}, submission))
+            return await self._send(call, prepared, submission, is_many=True) if prepared else []
 
-    async def _send_many(
-        self, call: Call, payloads: list[bytes], each: list[dict[str, Any]], submission: ExitStack
+    async def _send(
+        self, call: Call, calls: list[PreparedCall], submission: ExitStack, is_many: bool = False
     ) -> list[Job[R]]:
+        """Stores the jobs that :meth:`_prepare_job` has prepared."""
         record = find_record(self._app)
-        await self._link_in_order(call, each)
-        has_inputs = any("inputs" in options for options in each)
-        outputs = [options.pop("inputs", {}) for options in each]
-        inputs = [_encode_inputs(it) for it in outputs if has_inputs]
-        with ExitStack() as stack:
-            receipts = (
-                stack.enter_context(record.receipts(payloads, each, inputs)) if record else []
-            )
-            op = self._op_of_calls(payloads, each, inputs, receipts)
+        await self._link_in_order(call, calls)
+        with record.receipts(self._op(calls)) if record else nullcontext(None) as receipts:
+            op = self._op(calls, receipts, is_many)
             if (queue := self._app._test_queue) is not None:
+                outputs = [it.outputs for it in calls]
                 return await queue.submit(call, op, Batch(self, outputs, submission))
             return [self._own_job(*job) for job in await call(op, self._submit_timeout)]
 
-    def _op_of_call(self, payload: bytes, options: Mapping[str, Any]) -> Op:
-        """Returns the operation that submits one call, after :meth:`_link` has seen its options."""
-        own = dict(options)
-        inputs = [_encode_inputs(own.pop("inputs"))] if "inputs" in own else []
-        return self._op_of_calls([payload], [own], inputs, [])
-
-    def _op_of_calls(
-        self,
-        payloads: list[bytes],
-        each: list[dict[str, Any]],
-        inputs: list[str],
-        receipts: list[str],
+    def _op(
+        self, calls: list[PreparedCall], receipts: list[str] | None = None, is_many: bool = False
     ) -> Op:
-        limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
-        has_hooks = bool(self._app._hooks.on_submit)
-        metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
-        app_options = dump(found).decode() if (found := self._app_options()) else ""
-        keys = [key for options in each if (key := options.pop("key", None))]
-        arguments = (payloads, keys, metadata, limit_keys, inputs, False, receipts, app_options)
-        shared = submit_options(each[0])
-        return Op.recipe("task_queue_submit_each", self._app.root, *arguments, *shared)
+        """Returns the operation that submits calls, after :meth:`_link` has seen them."""
+        payloads, keys, outputs, metadata, ids = zip(*calls, strict=True)
+        op = Op.recipe(
+            "task_queue_submit_calls",
+            self._app.root,
+            self._template,
+            payloads,
+            list(chain.from_iterable(keys)),
+            [_encode_inputs(it) for it in outputs] if any(outputs) else [],
+            [] if metadata[0] is None else [dump(it).decode() for it in metadata],
+            receipts,
+            is_many,
+            ids[0],
+        )
+        self._app._emit_warnings()
+        return op
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name} in {self._app.root}>"
@@ -419,11 +358,7 @@ class DefinedTask(RemoteTask[P, R]):
             missed=missed,
             skip_overlap=skip_overlap,
         )
-        schedule = define_schedule(name, self, options)
-        if name in self._app._schedules:
-            raise ValueError(f"schedule {name} is already declared; give this one another name")
-        schedule["former_names"] = self._names[1:] if name == self.name else ()
-        self._app._schedules[name] = self, schedule
+        self._template.declare(json.dumps([define_schedule(name, self, options)]))
 
 
 class Task(DefinedTask[P, R]):

@@ -10,7 +10,7 @@ from .._client.duration import Duration, to_milliseconds
 from .connection import Call, complete
 from .job import Job
 from .job_info import JobCounts, JobState
-from .options import _integer
+from .options import to_integer
 
 if TYPE_CHECKING:
     from .app import App
@@ -163,8 +163,8 @@ class TaskManagement(Generic[R]):
         """Converts the terms of a limit. The core takes 0 for none, and checks that they fit."""
         task = f"task {self.name}"
         return (
-            0 if max_running is None else _integer(1, f"{task}: max_running", max_running),
-            0 if max_starts is None else _integer(1, f"{task}: max_starts", max_starts),
+            0 if max_running is None else _count(f"{task}: max_running", max_running),
+            0 if max_starts is None else _count(f"{task}: max_starts", max_starts),
             0 if period is None else to_milliseconds(f"{task}: period", period),
         )
 
@@ -194,3 +194,9 @@ class TaskManagement(Generic[R]):
         types = [] if error_type is None else [error_type]
         count: int = await self._manage(call, timeout, verb, *leading, types)
         return count
+
+
+def _count(name: str, value: object) -> int:
+    if not 1 <= (number := to_integer(name, value)) < 2**31:
+        raise ValueError(f"{name} is {number}, but must be between 1 and {2**31 - 1}")
+    return number

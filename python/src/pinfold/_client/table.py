@@ -124,9 +124,9 @@ PLAIN_TASK_OPTIONS = {
     "needs": ("needs", "list[str]"),
     "schedule_to_start": ("schedule_to_start_ms", "Duration"),
     "heartbeat": ("heartbeat_ms", "Duration"),
-    "max_running": ("max_running", "count"),
-    "max_starts": ("max_starts", "count"),
+    "max_running": ("max_running", "int"),
+    "max_starts": ("max_starts", "int"),
     "period": ("period_ms", "Duration"),
     "metadata": ("metadata", "dict[str, str] | None"),
-    "max_waiting": ("max_waiting", "count"),
+    "max_waiting": ("max_waiting", "int"),
 }

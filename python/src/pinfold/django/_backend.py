@@ -29,7 +29,7 @@ from django.utils.module_loading import autodiscover_modules, import_string
 from .._app.app import App
 from .._app.connection import complete
 from .._app.options import check_defaults
-from .._app.task import DefinedTask
+from .._app.task import DefinedTask, PreparedCall
 from .._native import Op, OutboxTable
 from ._handlers import handler_of
 from ._outbox import add_outboxes, find_row, outbox_aliases
@@ -88,9 +88,10 @@ class Backend(BaseTaskBackend):
         options.pop("modules", None)
         served = set(options.pop("worker_queues", None) or self.queues)
         try:
-            defaults = check_defaults("task_defaults", options.get("task_defaults"))
-            defaults |= check_defaults("task_options", options.pop("task_options", None))
-            if defaults.get("submit_once"):
+            defaults, own = options.get("task_defaults"), options.pop("task_options", None)
+            check_defaults("task_defaults", defaults)
+            check_defaults("task_options", own)
+            if {**(defaults or {}), **(own or {})}.get("submit_once"):
                 raise ValueError("submit_once cannot apply, because each enqueue has a new ID")
             if unknown := served - self.queues:
                 raise ValueError(f"worker_queues has {min(unknown)!r}, which is not in QUEUES")
@@ -150,9 +151,9 @@ class Backend(BaseTaskBackend):
         return cast("TaskResult[P, R]", result)
 
     def _write_row(self, task: DefinedTask[..., Any], result: AnyResult) -> None:
-        def prepare(submission: ExitStack) -> tuple[bytes, dict[str, Any]]:
-            payload, options = task._prepare_job(tuple(result.args), result.kwargs, submission)
-            return payload, _identified(options, result)
+        def prepare(submission: ExitStack) -> PreparedCall:
+            prepared = task._prepare_job(tuple(result.args), result.kwargs, submission)
+            return _identified(task, prepared, result)
 
         announce = partial(task_enqueued.send_robust, type(self), task_result=result)
         submit_through_outbox(task, prepare, result.id, announce)
@@ -160,15 +161,13 @@ class Backend(BaseTaskBackend):
     def _store_after_commit(self, task: DefinedTask[..., Any], result: AnyResult) -> None:
         with ExitStack() as preparing:
             preparing.enter_context(self._announcing(result))
-            payload, options = task._prepare_job(tuple(result.args), result.kwargs, preparing)
+            prepared = task._prepare_job(tuple(result.args), result.kwargs, preparing)
             submission = preparing.pop_all()
 
         def store() -> None:
-            stored = _identified(options, result)
+            calls = [_identified(task, prepared, result)]
             with submission:
-                complete(
-                    task._send(self.app._endpoint.submit_blocking, payload, stored, submission)
-                )
+                complete(task._send(self.app._endpoint.submit_blocking, calls, submission))
 
         after_commit(task.name, store)
 
@@ -202,9 +201,10 @@ class Backend(BaseTaskBackend):
         return None if found is None else (json.loads(found[0]), found[1])
 
 
-def _identified(options: Mapping[str, Any], result: AnyResult) -> dict[str, Any]:
-    """Adds the ID of a result to the options of its job, and the present time."""
-    return {**options, "key": result.id, "metadata": options["metadata"] | stamp_enqueued(result)}
+def _identified(task: DefinedTask[..., Any], call: PreparedCall, result: AnyResult) -> PreparedCall:
+    """Adds the ID of a result to the call of its job, and the present time."""
+    metadata = task._options["metadata"] if call.metadata is None else call.metadata
+    return call._replace(id=result.id, metadata=metadata | stamp_enqueued(result))
 
 
 def _tasks_in(modules: Iterable[object]) -> Iterator[AnyTask]:

@@ -33,12 +33,12 @@ def submit_on_commit(task: RemoteTask[P, Any], /, *args: P.args, **kwargs: P.kwa
         submit_through_outbox(task, partial(task._prepare_job, args, kwargs))
         return
     with ExitStack() as preparing:
-        payload, options = task._prepare_job(args, kwargs, preparing)
+        prepared = task._prepare_job(args, kwargs, preparing)
         submission = preparing.pop_all()
 
     def store() -> None:
         with submission:
-            complete(task._send(task._app._endpoint.submit_blocking, payload, options, submission))
+            complete(task._send(task._app._endpoint.submit_blocking, [prepared], submission))
 
     after_commit(task.name, store)
 

@@ -1,4 +1,4 @@
-//! `pinfold queue`, which submits, runs and inspects the tasks of a task queue.
+//! `pinfold queue`, which submits, runs and inspects the jobs of a task queue.
 
 use std::time::Duration;
 
@@ -32,85 +32,86 @@ mod worker;
 
 use attempts::parse_attempts;
 use operator::{Cancel, DeadArgs, Drain, PauseArgs, Replay, ReportArgs, Selection};
+use selection::with_aliases;
 use worker::Work;
 
 /// Subcommands of `queue`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
-    /// Submits a task and prints its ID.
+    /// Submits a job and prints its ID.
     Submit(Box<Submit>),
-    /// Runs a program for each task, passing the payload as its input and storing its output as the
+    /// Runs a program for each job, passing the payload as its input and storing its output as the
     /// result.
     ///
-    /// If the program exits with a non-zero status, the attempt fails and the task is retried.
-    /// After the last attempt the task becomes a dead letter that includes the end of the program's
-    /// standard error. Standard error is also forwarded as it is written, with the task ID at the
+    /// If the program exits with a non-zero status, the attempt fails and the job is retried.
+    /// After the last attempt the job becomes a dead letter that includes the end of the program's
+    /// standard error. Standard error is also forwarded as it is written, with the job ID at the
     /// start of each line.
     ///
     /// The worker runs with or without a master. After SIGINT or SIGTERM it finishes the current
-    /// task and exits. A second signal stops the task immediately. If the program is not found, the
-    /// worker takes no task and exits with status 127.
+    /// job and exits. A second signal stops the job immediately. If the program is not found, the
+    /// worker takes no job and exits with status 127.
     Work(Work),
-    /// Prints the number of tasks in each state, the number of workers, and the master.
+    /// Prints the number of jobs in each state, the number of workers, and the master.
     Ls(ListArgs),
-    /// Prints the number of tasks in each state for each name, with its pause and its limit.
+    /// Prints the number of jobs in each state for each task, with its pause and its limit.
     ///
-    /// The command reads every task, result and dead letter of the queue.
+    /// The command reads every job, result and dead letter of the queue.
     Counts(counts::Counts),
-    /// Prints the ID of the task that has an idempotency key. Exits with status 1 if there is none.
+    /// Prints the ID of the job that has an idempotency key. Exits with status 1 if there is none.
     Find(Find),
-    /// Waits for a task to finish and prints its result.
+    /// Waits for a job to finish and prints its result.
     Show(TaskArgs),
-    /// Prints a task's state and the outcome of its last attempt. Exits with status 1 if the task
+    /// Prints a job's state and the outcome of its last attempt. Exits with status 1 if the job
     /// does not exist.
     Status(TaskArgs),
-    /// Prints task counts, waiting times and processing times.
+    /// Prints job counts, waiting times and processing times.
     Metrics(ReportArgs),
-    /// Pauses task assignment for the whole queue, for one worker or for the tasks with a name,
-    /// until `resume`. Running tasks continue.
+    /// Pauses job assignment for the whole queue, for one worker or for the jobs of a task,
+    /// until `resume`. Running jobs continue.
     Pause(PauseArgs),
-    /// Resumes task assignment for the whole queue, for one worker or for the tasks with a name.
+    /// Resumes job assignment for the whole queue, for one worker or for the jobs of a task.
     Resume(PauseArgs),
-    /// Limits the tasks with a name across all workers, including those that are already waiting.
+    /// Limits the jobs of a task across all workers, including those that are already waiting.
     ///
-    /// The limit replaces that of an earlier command. The limits that were submitted with each task
+    /// The limit replaces that of an earlier command. The limits that were submitted with each job
     /// apply as well.
     Limit(limit::Limit),
-    /// Ends the delay or the backoff of waiting tasks, and prints their number.
+    /// Ends the delay or the backoff of waiting jobs, and prints their number.
     ///
-    /// The tasks still wait for their inputs, their limits and the end of a pause. Exits with
-    /// status 1 if a task that is given by its ID has no delay.
+    /// The jobs still wait for their inputs, their limits and the end of a pause. Exits with
+    /// status 1 if a job that is given by its ID has no delay.
     RunNow(run_now::RunNow),
-    /// Waits until the queue has no waiting or running tasks. With --worker, waits until that
-    /// worker has no tasks left.
+    /// Waits until the queue has no waiting or running jobs. With --worker, waits until that
+    /// worker has no jobs left.
     Drain(Drain),
-    /// Cancels waiting or running tasks and turns them into dead letters.
+    /// Cancels waiting or running jobs and turns them into dead letters.
     ///
-    /// A program that is running one of the tasks is stopped. Exits with status 1 if a task has
+    /// A program that is running one of the jobs is stopped. Exits with status 1 if a job has
     /// already finished or does not exist.
     Cancel(Cancel),
-    /// Lists the dead letters and the reason why each task failed.
+    /// Lists the dead letters and the reason why each job failed.
     Dead(DeadArgs),
-    /// Runs failed tasks again under their IDs, and prints the IDs.
+    /// Runs failed jobs again under their IDs, and prints the IDs.
     ///
-    /// Without task IDs or a filter, selects all dead letters except the cancelled ones. Finished
-    /// work is not repeated: for a task that failed because of other tasks, the command retries
-    /// those, and the task waits for them again. Exits with status 1 if a task that is given by its
+    /// Without job IDs or a filter, selects all dead letters except the cancelled ones. Finished
+    /// work is not repeated: for a job that failed because of other jobs, the command retries
+    /// those, and the job waits for them again. Exits with status 1 if a job that is given by its
     /// ID is not retried.
     Retry(retry::Retry),
-    /// Resubmits dead letters and prints the new task IDs. Prefer `retry`.
+    /// Resubmits dead letters and prints the new job IDs. Prefer `retry`.
     ///
-    /// In a queue that has ever had a workflow, the tasks are retried and keep their IDs.
+    /// In a queue that has ever had a workflow, the jobs are retried and keep their IDs.
     Replay(Replay),
     /// Deletes results and dead letters, along with their idempotency keys.
     Forget(Selection),
-    /// Deletes waiting tasks, or the tasks in other states, and prints their number.
+    /// Deletes waiting jobs, or the jobs in other states, and prints their number.
     ///
-    /// The tasks and their idempotency keys are deleted permanently, without a dead letter, so the
+    /// The jobs and their idempotency keys are deleted permanently, without a dead letter, so the
     /// command also works when a quota or the servers are full. A program that is running one of
-    /// the tasks is stopped. Tasks that are submitted or change their state meanwhile may remain.
+    /// the jobs is stopped. Jobs that are submitted or change their state meanwhile may remain.
     Purge(purge::Purge),
-    /// Manages schedules, which submit tasks periodically.
+    /// Manages schedules, which submit jobs periodically.
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),
 }
@@ -131,19 +132,19 @@ struct QueueSession {
 pub(crate) struct Submit {
     /// Names the queue's root znode, which is created if it does not exist.
     root: String,
-    /// Sets the task's payload. If omitted, it is read from standard input.
+    /// Sets the job's payload. If omitted, it is read from standard input.
     payload: Option<String>,
-    /// Limits the number of attempts before the task becomes a dead letter. `unlimited` sets no
+    /// Limits the number of attempts before the job becomes a dead letter. `unlimited` sets no
     /// limit [default: the master's setting].
     #[arg(long, value_name = "NUMBER", value_parser = parse_attempts)]
     max_attempts: Option<u32>,
-    /// Sets the task's priority. Tasks with a higher priority are assigned first.
+    /// Sets the job's priority. Jobs with a higher priority are assigned first.
     #[arg(long, default_value_t = 0, value_name = "NUMBER", allow_negative_numbers = true)]
     priority: i32,
-    /// Delays the task by this duration, such as 500ms, 5s or 1h30m.
+    /// Delays the job by this duration, such as 500ms, 5s or 1h30m.
     #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
     delay: Duration,
-    /// Delays the task until this time, in milliseconds since the Unix epoch.
+    /// Delays the job until this time, in milliseconds since the Unix epoch.
     #[arg(long, value_name = "MS")]
     not_before_ms: Option<i64>,
     /// Sets the delay after the first failed attempt.
@@ -155,46 +156,45 @@ pub(crate) struct Submit {
     /// Limits the delay between attempts. A longer --initial-backoff replaces the default limit.
     #[arg(long, default_value = "1m", value_name = "TIME", value_parser = parse_duration)]
     max_backoff: Duration,
-    /// Holds the task back until these tasks of the same queue are done. If one of them fails or is
-    /// cancelled, the task fails too. Separate IDs with commas, or repeat the option.
-    #[arg(long, value_name = "TASK", value_delimiter = ',')]
+    /// Holds the job back until these jobs of the same queue are done. If one of them fails or is
+    /// cancelled, the job fails too. Separate IDs with commas, or repeat the option.
+    #[arg(long, value_name = "JOB", value_delimiter = ',')]
     after: Vec<String>,
     /// Requires a worker with this ability (see `queue work --able`). May be repeated.
     #[arg(long = "need", value_name = "ABILITY")]
     needs: Vec<String>,
-    /// Limits how long the task can wait for a worker once it is due. After this time, the task
+    /// Limits how long the job can wait for a worker once it is due. After this time, the job
     /// becomes a dead letter. 0 means no limit.
     #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
     schedule_to_start: Duration,
-    /// Limits how long a worker can take to finish the task. After this time, the task is revoked
+    /// Limits how long a worker can take to finish the job. After this time, the job is revoked
     /// and the attempt fails. 0 means no limit.
     #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
     start_to_close: Duration,
-    /// Limits how long a worker can go without reporting progress. After this time, the task is
+    /// Limits how long a worker can go without reporting progress. After this time, the job is
     /// revoked and the attempt fails. 0 means no limit. `queue work` never reports progress.
     #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
     heartbeat: Duration,
     #[command(flatten)]
     milliseconds: MillisecondOptions,
-    /// Sets an idempotency key. If the queue still has a record of a task with this key, that task
-    /// is returned and no new task is submitted. With --json, the field `existed` reports that.
+    /// Sets an idempotency key. If the queue still has a record of a job with this key, that job
+    /// is returned and no new job is submitted. With --json, the field `existed` reports that.
     #[arg(long)]
     key: Option<String>,
-    /// Names the function that handles the task. Only a worker with a function of this name
-    /// receives it.
-    #[arg(long)]
+    /// Names the job's task. Only a worker that has this task receives the job.
+    #[arg(long, visible_alias = "task")]
     name: Option<String>,
     #[command(flatten)]
     limit: limit::LimitArgs,
     #[command(flatten)]
     metadata: metadata::MetadataArgs,
-    /// Fails with QUEUE_FULL if more than this number of tasks would be waiting. 0 means no limit.
+    /// Fails with QUEUE_FULL if more than this number of jobs would be waiting. 0 means no limit.
     #[arg(long, default_value_t = 0, value_name = "NUMBER")]
     max_waiting: u32,
-    /// Waits for the result and prints it instead of the task ID.
+    /// Waits for the result and prints it instead of the job ID.
     #[arg(long)]
     wait: bool,
-    /// Submits each line of standard input as a separate task. The input is checked and submitted
+    /// Submits each line of standard input as a separate job. The input is checked and submitted
     /// in parts of 32 MiB.
     #[arg(long, conflicts_with_all = ["payload", "key", "wait"])]
     lines: bool,
@@ -202,7 +202,7 @@ pub(crate) struct Submit {
     /// then be repeated without creating duplicates.
     #[arg(long, requires = "lines")]
     keyed: bool,
-    /// Prints JSON, one object per task.
+    /// Prints JSON, one object per job.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -243,7 +243,8 @@ pub(crate) struct ListArgs {
 pub(crate) struct TaskArgs {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the task by its ID.
+    /// Selects the job by its ID.
+    #[arg(value_name = "JOB")]
     task: String,
     /// Prints a JSON object. `show` encodes a result that is not valid UTF-8 in hexadecimal.
     #[arg(long)]
@@ -259,7 +260,7 @@ pub(crate) struct Find {
     root: String,
     /// Sets the key, as it was submitted.
     key: String,
-    /// Finds only a task with this name. An App's job can only be found with its name.
+    /// Finds only a job of this task. An App's job can only be found with its task.
     #[arg(long, visible_alias = "task", value_name = "NAME")]
     name: Option<String>,
     /// Prints a JSON object.
@@ -347,7 +348,7 @@ async fn with_client(
     })
 }
 
-/// Formats the output line for a submitted task.
+/// Formats the output line for a submitted job.
 fn submitted_line(
     SubmittedTask { id, existed, .. }: &SubmittedTask,
     has_key: bool,
@@ -421,10 +422,10 @@ fn format_counts(counts: &QueueCounts, json: bool) -> String {
     )
 }
 
-/// Parses a task ID from the command line.
+/// Parses a job ID from the command line.
 fn parse_task_id(task: &str) -> Result<TaskId, Failure> {
     TaskId::parse(task).ok_or_else(|| {
-        Failure::System(format!("invalid task ID {task:?}: expected t- followed by a number"))
+        Failure::System(format!("invalid job ID {task:?}: expected t- followed by a number"))
     })
 }
 
@@ -438,15 +439,16 @@ async fn show(arguments: &TaskArgs) -> Result<u8, Failure> {
 
 async fn find(Find { root, key, name, json, session }: &Find) -> Result<u8, Failure> {
     with_queue(session, root, async |queue| {
+        let names = with_aliases(&queue, name.as_slice()).await?;
         // An App stores the name in the key, and `queue submit` does not.
-        let mut found = queue.find_job(name.as_slice(), key).await?;
+        let mut found = queue.find_job(&names, key).await?;
         if found.is_none() {
             let holder = queue.holder_of(key).await?;
-            found = holder.filter(|it| name.iter().all(|name| *name == it.1)).map(|it| it.0);
+            found = holder.filter(|it| name.is_none() || names.contains(&it.1)).map(|it| it.0);
         }
         let Some(task) = found else {
-            let hint = if name.is_none() { "; for the job of an App, pass --name" } else { "" };
-            crate::print_error(format_args!("no task has the key {key:?}{hint}"));
+            let hint = if name.is_none() { "; for the job of an App, pass --task" } else { "" };
+            crate::print_error(format_args!("no job has the key {key:?}{hint}"));
             return Ok(1);
         };
         print(&id_line(&task, *json))?;
@@ -460,7 +462,7 @@ async fn status(arguments: &TaskArgs) -> Result<u8, Failure> {
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let Some(found) = queue.status(&task).await? else {
             crate::print_error(format_args!(
-                "task {task} does not exist, or its record was deleted"
+                "job {task} does not exist, or its record was deleted"
             ));
             return Ok(1);
         };
@@ -497,7 +499,7 @@ fn status_line(found: &TaskStatus, json: bool) -> String {
     format!("{line}\n")
 }
 
-/// Prints the result of a task. Returns exit status 0 if the task succeeded and 1 if it became a
+/// Prints the result of a job. Returns exit status 0 if the job succeeded and 1 if it became a
 /// dead letter.
 fn print_result((result, cause): &(TaskResult, Option<Cause>), json: bool) -> Result<u8, Failure> {
     let status = u8::from(result.result.is_err());
@@ -524,7 +526,7 @@ fn print_result((result, cause): &(TaskResult, Option<Cause>), json: bool) -> Re
     }
     match &result.result {
         Ok(bytes) => output::print_data(bytes).map_err(write_failure)?,
-        Err(reason) => crate::print_error(format_args!("task {} failed: {reason}", result.task)),
+        Err(reason) => crate::print_error(format_args!("job {} failed: {reason}", result.task)),
     }
     Ok(status)
 }

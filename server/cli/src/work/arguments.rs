@@ -49,7 +49,7 @@ pub(crate) struct WorkArgs {
     /// Runs this many child processes [default: the number of CPUs].
     #[arg(long, short, value_name = "NUMBER")]
     processes: Option<NonZeroU16>,
-    /// Runs up to this many async tasks at once in each process. Any other task, and a task on its
+    /// Runs up to this many jobs of async tasks in each process. Any other job, and a job on its
     /// last attempt, has a process to itself.
     #[arg(long, short, default_value = "1", value_name = "NUMBER")]
     concurrency: NonZeroU16,
@@ -69,21 +69,21 @@ pub(crate) struct WorkArgs {
     #[arg(long, value_name = "[HOST:]PORT", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "127.0.0.1:9229")]
     pub(super) inspect: Option<String>,
-    /// Replaces a process after it has run this many tasks [default: no limit].
+    /// Replaces a process after it has run this many jobs [default: no limit].
     #[arg(long, value_name = "NUMBER")]
     max_tasks_per_child: Option<NonZeroU64>,
-    /// Replaces a process that uses more memory than this after a task, such as 500M [default: no
+    /// Replaces a process that uses more memory than this after a job, such as 500M [default: no
     /// limit].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     max_memory_per_child: Option<u64>,
-    /// Kills a process as soon as it uses more memory than this, and fails its task. 0 means no
+    /// Kills a process as soon as it uses more memory than this, and fails its job. 0 means no
     /// limit [default: 80% of the memory of the machine or container].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(super) memory_limit: Option<u64>,
-    /// Gives running tasks and exit handlers this long to finish after SIGTERM or Ctrl-C.
+    /// Gives running jobs and exit handlers this long to finish after SIGTERM or Ctrl-C.
     #[arg(long, default_value = "8s", value_name = "TIME", value_parser = parse_duration)]
     pub(super) grace: Duration,
-    /// Gives the handler of a cancelled task this long to return before its process is killed.
+    /// Gives the handler of a cancelled job this long to return before its process is killed.
     #[arg(long, default_value = "3s", value_name = "TIME", value_parser = parse_duration)]
     cancel_grace: Duration,
     /// Gives a process this long to import the application.
@@ -92,7 +92,7 @@ pub(crate) struct WorkArgs {
     /// Sets the ID of this worker and its master candidate [default: a generated ID].
     #[arg(long)]
     pub(super) id: Option<String>,
-    /// Declares an ability of this worker, for tasks with `needs`. May be repeated.
+    /// Declares an ability of this worker, for jobs with `needs`. May be repeated.
     #[arg(long = "able", value_name = "ABILITY")]
     pub(super) abilities: Vec<String>,
     /// Uses this Python interpreter [default: the first that has the pinfold package: next to this

@@ -489,7 +489,7 @@ fn oversized_payload_and_result_errors_report_the_size() {
     assert_eq!(run(&server, &worked).status.code(), Some(0));
     let dead = run(&server, &["queue", "dead", "/q"]);
     let output = text(&dead.stdout);
-    let reason = format!("the result of task {} has 1000001 bytes", text(&task).trim());
+    let reason = format!("the result of job {} has 1000001 bytes", text(&task).trim());
     assert!(output.contains(&reason), "{output}");
 }
 

@@ -5,7 +5,6 @@
 
 use super::claim::{RETRYABLE, TOKEN, TRACE};
 use super::election::{LAYOUT, PRIORITY};
-use super::task_queue::{SUBMIT_OPTIONS, with_options};
 use super::{Arg, Default, Kind, Operation, PARTICIPANT_DATA, PATH, RECIPE, ROOT, TASK, arg, opt};
 
 /// Returns the private operations of a recipe.
@@ -297,38 +296,20 @@ static TASK_QUEUE: &[Operation] = &[
         errors: &[],
     },
     Operation {
-        name: "task_queue_submit_each",
-        doc: "Submits tasks like `task_queue_submit_many_keyed`, with options for each task. \
-              Returns the ID of each task, and whether it existed.",
-        args: &with_options::<9, { 9 + SUBMIT_OPTIONS.len() }>([
+        name: "task_queue_submit_calls",
+        doc: "Submits calls of an App's task. Returns the ID of each job, and whether it existed. \
+              `Calls` in the core describes the arguments.",
+        args: &[
             ROOT,
-            arg("payloads", Kind::BytesList, "The payloads of the tasks."),
-            arg("keys", Kind::TextList, "One idempotency key for each payload, or none at all."),
-            arg(
-                "each_metadata",
-                Kind::TextList,
-                "One JSON object for each payload, or none at all.",
-            ),
-            arg("limit_keys", Kind::TextList, "One limit key for each payload, or none at all."),
-            arg(
-                "each_inputs",
-                Kind::TextList,
-                "For each payload, a JSON object from JSON pointers to task IDs or to \
-                 `{\"outcome\": ID}`, or none at all.",
-            ),
-            arg(
-                "keeps_first",
-                Kind::Bool,
-                "Whether the first of several payloads with one key counts. Otherwise they must be \
-                 equal. With `replace`, the last one counts in either case.",
-            ),
-            arg("receipts", Kind::TextList, "One receipt for each payload, or none at all."),
-            arg(
-                "app_options",
-                Kind::Text,
-                "A JSON object with `submit_once` and `on_failure_options`, or an empty string.",
-            ),
-        ]),
+            arg("template", Kind::Template, "The task and its options."),
+            arg("payloads", Kind::BytesList, "The payloads."),
+            arg("keys", Kind::TextList, "The results of the key functions."),
+            arg("inputs", Kind::TextList, "The outputs among the arguments of each call."),
+            arg("metadata", Kind::TextList, "The metadata of each call, if hooks have set it."),
+            opt("receipts", Kind::TextList, Default::Empty, "The receipts for `submit_once`."),
+            opt("is_many", Kind::Bool, Default::Bool(false), "Whether this is `submit_many`."),
+            opt("id", Kind::Text, Default::Empty, "A framework's ID for the job."),
+        ],
         result: "records",
         errors: &["INVALID_ARGUMENT"],
     },
@@ -373,6 +354,7 @@ static WORKER: &[Operation] = &[
             arg("keep_results_ms", Kind::I64, "How long results are kept, or 0 for no limit."),
             arg("keep_failed_ms", Kind::I64, "How long failed jobs are kept, or 0 for no limit."),
             arg("max_results", Kind::U32, "The maximum number of results, or 0 for no limit."),
+            arg("aliases", Kind::Properties, "The current name for each former name of a task."),
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],

@@ -143,7 +143,7 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         Kind::I64,
         0,
         "The age at which the master deletes this task's result, in milliseconds. 0 uses the \
-         master's `keep_results_ms`.",
+         master's `keep_results_ms`, and -1 keeps the result forever.",
     ),
     opt(
         "backoff_jitter",

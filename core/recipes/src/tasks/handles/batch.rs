@@ -1,4 +1,4 @@
-//! The keys of an App's jobs, and batches whose calls can share a key or have receipts.
+//! Batches whose calls can share a key or have receipts.
 
 use std::collections::HashMap;
 
@@ -10,20 +10,15 @@ use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::operations::submission::{SubmittedTask, check_distinct_keys};
 use crate::tasks::record::TaskId;
-use crate::tasks::record::receipt::parent_of;
-
-/// Returns the idempotence key for a job of the App's task `name`.
-///
-/// All tasks of a queue share its keys, but may use the same value, such as an order ID.
-pub fn job_key(name: &str, key: &str) -> String {
-    format!("{name}:{key}")
-}
+use crate::tasks::record::call_receipt::parent_of;
 
 /// The calls that an App submits together. Calls with the same key become one task.
 #[derive(Debug)]
 pub struct JobBatch {
     pub(crate) tasks: Vec<(Bytes, TaskOptions)>,
     pub(crate) order: CallOrder,
+    /// For each task, another name under which an earlier attempt may have written its receipt.
+    foreign_receipts: Vec<String>,
 }
 
 /// Relates the calls of a batch to its tasks, both by position.
@@ -59,7 +54,7 @@ impl JobBatch {
                 (tasks[task], order.call_of_task[task]) = ((payload, options), call);
             }
         }
-        Ok(JobBatch { tasks, order })
+        Ok(JobBatch { tasks, order, foreign_receipts: Vec::new() })
     }
 
     /// Gives each call a name from [`crate::Receipts`]. A call that an earlier attempt has made
@@ -83,6 +78,12 @@ impl JobBatch {
         Ok(self)
     }
 
+    /// Gives each call a second name that is only looked up.
+    pub(crate) fn with_foreign_receipts(self, names: &[String]) -> JobBatch {
+        let of_tasks = self.order.call_of_task.iter().filter_map(|call| names.get(*call).cloned());
+        JobBatch { foreign_receipts: of_tasks.collect(), ..self }
+    }
+
     /// Submits the batch, and returns the task of each call.
     ///
     /// # Errors
@@ -98,7 +99,9 @@ impl JobBatch {
     /// Returns the same errors as [`JobBatch::submit`].
     pub async fn find_or_submit(self, queue: &TaskQueue) -> Result<Vec<SubmittedTask>, Error> {
         let tasks = match self.tasks.first().and_then(|(_, options)| parent_of(&options.receipt)) {
-            Some(parent) => Box::pin(queue.submit_once(&parent, &self.tasks)).await?,
+            Some(parent) => {
+                Box::pin(queue.submit_once(&parent, &self.tasks, &self.foreign_receipts)).await?
+            }
             None => queue.find_or_submit(self.tasks).await?,
         };
         Ok(self.order.task_of_each_call(tasks))

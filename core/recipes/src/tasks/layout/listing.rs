@@ -57,6 +57,11 @@ impl Listing {
         Listing { bound, ..self }
     }
 
+    /// Lets a descending listing skip the tasks whose number is `end` or higher.
+    pub(crate) fn ending_before(self, end: u64) -> Listing {
+        self.after((end < u64::MAX).then(|| TaskId::from_sequence(end)).as_ref())
+    }
+
     /// Lets a listing in either direction start after `task`, if there is one.
     pub(crate) fn after(self, task: Option<&TaskId>) -> Listing {
         Listing { bound: task.map(TaskId::to_string).unwrap_or_default(), ..self }

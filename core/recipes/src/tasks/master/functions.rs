@@ -11,7 +11,7 @@ use crate::tasks::operations::controls::Controls;
 use crate::tasks::record::key_limit::{CountedLimit, KeyLimit};
 
 #[derive(Debug, Default)]
-pub(crate) struct Functions {
+pub(crate) struct FunctionControls {
     paused: BTreeSet<String>,
     limits: BTreeMap<String, CountedLimit>,
     /// The functions whose controls have changed since the last read began.
@@ -20,9 +20,9 @@ pub(crate) struct Functions {
     reading: BTreeSet<String>,
 }
 
-impl Functions {
-    pub(crate) fn new(controls: Controls) -> Functions {
-        let mut functions = Functions::default();
+impl FunctionControls {
+    pub(crate) fn new(controls: Controls) -> FunctionControls {
+        let mut functions = FunctionControls::default();
         for (name, control) in controls {
             functions.limits.extend(control.counted_limit(&name).map(|it| (name.clone(), it)));
             functions.paused.extend(control.is_paused().then_some(name));
@@ -59,7 +59,9 @@ impl Functions {
     }
 
     pub(crate) fn finish_read(&mut self, controls: Controls) {
-        *self =
-            Functions { changed: std::mem::take(&mut self.changed), ..Functions::new(controls) };
+        *self = FunctionControls {
+            changed: std::mem::take(&mut self.changed),
+            ..FunctionControls::new(controls)
+        };
     }
 }

@@ -26,7 +26,7 @@ use crate::tasks::master::assignment_request::AssignmentRequests;
 use crate::tasks::master::backlog::unknown::UnknownFunctions;
 use crate::tasks::master::backlog::{Backlog, ReadMarks, Ready};
 use crate::tasks::master::event::MasterEvent;
-use crate::tasks::master::functions::Functions;
+use crate::tasks::master::functions::FunctionControls;
 use crate::tasks::master::graph::Graph;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
 use crate::tasks::master::workers::{AssignmentTerms, Workers};
@@ -55,7 +55,7 @@ pub(crate) struct Scheduler {
     pub(crate) backlog: Backlog,
     pub(crate) graph: Graph,
     workers: Workers,
-    functions: Functions,
+    functions: FunctionControls,
     /// Whether the workers' abilities or the held functions have changed since the last plan.
     has_service_changed: bool,
     limiter: Limiter,
@@ -116,7 +116,7 @@ impl Scheduler {
             backlog: Backlog::new(FETCH_WINDOW, READY_BYTES, 0),
             graph: Graph::default(),
             workers: Workers::default(),
-            functions: Functions::default(),
+            functions: FunctionControls::default(),
             has_service_changed: true,
             limiter: Limiter::new(now),
             deadlines: Deadlines::default(),

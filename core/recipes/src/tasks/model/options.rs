@@ -13,6 +13,7 @@ use pinfold_client::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::session::invalid_argument;
+use crate::tasks::model::job_key::job_key;
 use crate::tasks::model::options::key_policy::{KeyPolicy, KeyUntil};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::key_limit::KeyLimit;
@@ -91,7 +92,7 @@ pub struct TaskOptions {
     period_ms: u64,
     pub(crate) max_waiting: u32,
     metadata: Metadata,
-    after: Vec<String>,
+    pub(crate) after: Vec<String>,
     /// The JSON pointer of each placeholder in the payload, and the task whose result replaces it.
     #[serde(skip)]
     pub(crate) inputs: Vec<(String, TaskId)>,
@@ -241,6 +242,21 @@ impl TaskOptions {
     #[doc(hidden)]
     pub fn limit_key(self, limit_key: String) -> TaskOptions {
         TaskOptions { limit_key, ..self }
+    }
+
+    /// Sets an option that an App has computed from the arguments of a call.
+    pub(crate) fn with_computed_key(self, option: &str, key: String) -> Result<TaskOptions, Error> {
+        match option {
+            "key" => Ok(self.key(key)),
+            "limit_key" => Ok(self.limit_key(key)),
+            _ => Err(invalid_argument(format!("{option} cannot be a function"))),
+        }
+    }
+
+    /// Converts the key to the one under which a job of the App's task `name` is stored.
+    pub(crate) fn with_job_key(mut self, name: &str) -> TaskOptions {
+        self.key.iter_mut().filter(|key| !key.is_empty()).for_each(|it| *it = job_key(name, it));
+        self
     }
 
     /// Makes the submission fail with `QUEUE_FULL` if more than `tasks` tasks would be waiting in

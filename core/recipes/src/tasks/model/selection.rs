@@ -1,21 +1,37 @@
-//! Selects jobs by their state, their function and the type of their last error.
+//! The predicate that selects jobs. Every filter of an API converts to it.
 
+pub(crate) mod text;
+
+use self::text::TextSearch;
+use crate::tasks::model::error_kind::pattern_of;
 use crate::tasks::model::state::{JobState, STATES};
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundTask, PLACES, TaskState};
 
-/// The jobs to which a bulk operation applies.
+/// The jobs to which a listing or a bulk operation applies.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct JobSelection {
     states: Vec<JobState>,
+    /// The kinds of record that are selected in addition to `states`.
+    kinds: Vec<TaskState>,
     names: Option<Vec<String>>,
     error_types: Vec<String>,
+    /// The name and the message pattern of a group of failures.
+    failure: (Option<String>, Option<String>),
+    text: Option<TextSearch>,
 }
 
 impl JobSelection {
     /// Selects the jobs in one of these states.
     pub fn new(states: impl IntoIterator<Item = JobState>) -> JobSelection {
-        JobSelection { states: states.into_iter().collect(), names: None, error_types: Vec::new() }
+        JobSelection {
+            states: states.into_iter().collect(),
+            kinds: Vec::new(),
+            names: None,
+            error_types: Vec::new(),
+            failure: (None, None),
+            text: None,
+        }
     }
 
     /// Selects the jobs in all states.
@@ -36,26 +52,54 @@ impl JobSelection {
         self
     }
 
-    /// Returns `true` if a selected job can be stored in `place`.
-    pub(crate) fn can_be_in(&self, place: TaskState) -> bool {
-        self.states.iter().any(|state| state.can_be_in(place))
+    /// Also selects the jobs whose record is of one of these kinds, whatever their state.
+    pub(crate) fn kinds(self, kinds: impl IntoIterator<Item = TaskState>) -> JobSelection {
+        JobSelection { kinds: kinds.into_iter().collect(), ..self }
     }
 
-    pub(crate) fn has_state(&self, state: JobState) -> bool {
-        self.states.contains(&state)
+    /// Selects only the jobs whose current failure has this name and this pattern of message.
+    pub(crate) fn failure(self, name: Option<String>, pattern: Option<String>) -> JobSelection {
+        JobSelection { failure: (name, pattern), ..self }
     }
 
-    pub(crate) fn has_name(&self, name: &str) -> bool {
-        self.names.as_ref().is_none_or(|names| names.iter().any(|it| it == name))
+    /// Selects only the jobs that contain a text.
+    pub(crate) fn text(self, text: Option<TextSearch>) -> JobSelection {
+        JobSelection { text, ..self }
     }
 
-    pub(crate) fn has_error_of(&self, task: &FoundTask) -> bool {
-        let name = task.head.history.error_type();
-        self.error_types.is_empty() || self.error_types.iter().any(|it| it == name)
+    /// Returns the places in which a selected job can be stored, in the order of [`PLACES`].
+    pub(crate) fn places(&self) -> Vec<TaskState> {
+        let can_be_in = |place: &TaskState| {
+            // A cancelled job counts as dead while its handler is still running.
+            let has_marked = *place == TaskState::Assigned && self.kinds.contains(&TaskState::Dead);
+            self.kinds.contains(place)
+                || has_marked
+                || self.states.iter().any(|state| state.can_be_in(*place))
+        };
+        PLACES.into_iter().filter(can_be_in).collect()
     }
 
-    /// Returns `true` if `task` is selected, provided that its state is.
-    pub(crate) fn has_record(&self, task: &FoundTask) -> bool {
-        self.has_name(task.function()) && self.has_error_of(task)
+    /// Returns `true` if the caller needs the servers' time to tell delayed jobs from due ones.
+    pub(crate) fn depends_on_time(&self) -> bool {
+        self.states.iter().any(|state| state.can_be_in(TaskState::Waiting))
+    }
+
+    /// Checks every condition except the state, which can take further reads.
+    pub(crate) fn has_record(&self, job: &FoundTask) -> bool {
+        let (error_type, (name, pattern)) = (job.head.history.error_type(), &self.failure);
+        self.names.as_ref().is_none_or(|names| names.iter().any(|it| it == job.function()))
+            && (self.error_types.is_empty() || self.error_types.iter().any(|it| it == error_type))
+            && name.as_deref().is_none_or(|name| Some(name) == job.error_name())
+            && pattern.as_ref().is_none_or(|it| *it == pattern_of(job.error_message()))
+            && self.text.as_ref().is_none_or(|text| text.matches(job))
+    }
+
+    /// Returns `true` if `job` is selected in any state.
+    pub(crate) fn has_kind_of(&self, job: &FoundTask) -> bool {
+        self.kinds.contains(&job.state())
+    }
+
+    pub(crate) fn has_state(&self, job: &FoundTask, state: JobState) -> bool {
+        self.states.contains(&state) || self.has_kind_of(job)
     }
 }

@@ -25,6 +25,10 @@ pub enum TaskState {
     Dead,
 }
 
+/// Every place of a task, in the order in which a task moves through them.
+pub(crate) const PLACES: [TaskState; 4] =
+    [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead];
+
 impl TaskState {
     /// Returns the path of the znode under which the tasks in this state are stored.
     pub(crate) fn parent(self, layout: &Layout) -> String {

@@ -34,6 +34,15 @@ pub(crate) enum Location {
 }
 
 impl Location {
+    pub(crate) fn new((place, worker): (TaskState, String), data: Bytes, stat: Stat) -> Location {
+        match place {
+            TaskState::Waiting => Location::Waiting(data, stat),
+            TaskState::Assigned => Location::Assigned { worker, data, stat },
+            TaskState::Done => Location::Done(data, stat),
+            TaskState::Dead => Location::Dead(data, stat),
+        }
+    }
+
     pub(crate) fn into_record(self) -> (Bytes, Stat) {
         let (Location::Waiting(data, stat)
         | Location::Assigned { data, stat, .. }

@@ -8,27 +8,22 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::{Client, Error, MultiResult, Outcome};
 use tokio::sync::Semaphore;
 
-use crate::base::bulk::{self, window};
-use crate::base::packed_map::PackedMap;
+use crate::base::bulk::window;
 use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
-use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::model::schedule::record::ScheduleRecord;
+use crate::tasks::model::task::TaskState;
 use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::scan::Scan;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{IdHead, TaskId};
 
 /// The maximum number of concurrent reads during a search.
 const MAX_IN_FLIGHT: usize = 64;
-
-/// The number of times that a search lists the queue. One listing can miss a task that moves
-/// between znodes at the same time.
-const SEARCH_ROUNDS: u32 = 3;
 
 /// Returns the submission ID of the task that a schedule submits for a due time.
 pub(crate) fn submission_id(schedule: &str, due: i64) -> String {
@@ -103,48 +98,21 @@ impl<'a> LatestTasks<'a> {
     /// Reads the waiting and assigned tasks, and records those that a schedule has submitted.
     async fn search(&self) -> Result<(), Error> {
         self.client.sync(self.layout.root()).await?;
-        let mut read = PackedMap::default();
-        for _ in 0..SEARCH_ROUNDS {
-            let mut parents = vec![self.layout.tasks()];
-            let listed = self.client.get_children(&self.layout.assign()).await;
-            let (workers, _) = none_if_unreadable(listed)?.unwrap_or_default();
-            parents.extend(workers.iter().map(|worker| self.layout.assignments(worker)));
-            for parent in parents {
-                self.search_parent(&parent, &mut read).await?;
+        let unfinished = [TaskState::Waiting, TaskState::Assigned];
+        let mut scan = Scan::new(self.client, self.layout, &unfinished);
+        while let Some(page) = scan.next_page().await? {
+            for batch in page.chunks(window(self.client, MAX_IN_FLIGHT)) {
+                for (task, found) in scan.read(batch).await? {
+                    if let Ok((head, _)) = decode::<IdHead>(&found.into_record().0)
+                        && let Some(schedule) = schedule_of(&head.id)
+                    {
+                        self.record(schedule, task);
+                    }
+                }
             }
         }
-        Ok(())
-    }
-
-    /// Reads the tasks under `parent` that are not in `read` yet, and adds them to it. The backlog
-    /// can be long, so this keeps only one page of names in memory.
-    async fn search_parent(
-        &self,
-        parent: &str,
-        read: &mut PackedMap<CompactId>,
-    ) -> Result<(), Error> {
-        let mut listing = Listing::ascending(parent.to_owned(), FULL_PAGE);
-        while let Some(mut tasks) = none_if_unreadable(listing.next(self.client).await)?.flatten() {
-            tasks.retain(|task| !read.contains(*task));
-            let reads = stream::iter(tasks).map(|task| self.read_task(parent, task));
-            let found: Vec<_> =
-                reads.buffered(window(self.client, MAX_IN_FLIGHT)).try_collect().await?;
-            found.into_iter().flatten().for_each(|task| read.add(task));
-        }
-        Ok(())
-    }
-
-    /// Records the task `id` if a schedule has submitted it. Returns `None` if the task has moved.
-    async fn read_task(&self, parent: &str, id: CompactId) -> Result<Option<CompactId>, Error> {
-        let task = id.expand();
-        let found = none_if_unreadable(bulk::get(self.client, &format!("{parent}/{task}")).await)?;
-        let Some((data, _)) = found else { return Ok(None) };
-        if let Ok((head, _)) = decode::<IdHead>(&data)
-            && let Some(schedule) = schedule_of(&head.id)
-        {
-            self.record(schedule, task);
-        }
-        Ok(Some(id))
+        // A master cannot have assigned a task to a worker whose assignments it may not list.
+        none_if_unreadable(scan.finish()).map(drop)
     }
 
     fn record(&self, schedule: &str, task: TaskId) {

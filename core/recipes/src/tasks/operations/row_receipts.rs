@@ -19,7 +19,7 @@ use crate::base::znode::{create_persistent_op, none_if_missing, parent};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::FULL_PAGE;
 use crate::tasks::model::options::millis;
-use crate::tasks::operations::receipts::MAX_DELETIONS;
+use crate::tasks::operations::call_receipts::MAX_DELETIONS;
 use crate::tasks::record::row_id::RowId;
 
 /// The number of folders above a receipt, up to `<root>/outbox`.

@@ -16,7 +16,7 @@ use pinfold_client::{Client, Error, Stat};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
-pub(crate) use self::counts::{Place, StateCounts};
+pub(crate) use self::counts::StateCounts;
 use crate::base::bulk::{read_all, window};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};

@@ -24,7 +24,6 @@ mod sequencer;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::mem::take;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join3;
@@ -39,7 +38,8 @@ use crate::base::session::{has_ended, session_ended_error, unique_id};
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::operations::row_receipts::RowReceipts;
-use crate::tasks::record::receipt::parent_of;
+use crate::tasks::operations::scan::MAX_RETRY_DELAY;
+use crate::tasks::record::call_receipt::parent_of;
 use crate::tasks::record::{TaskHead, TaskId};
 pub(crate) use admission::{Admission, count_waiting};
 use checkpoint::Checkpoint;
@@ -58,8 +58,6 @@ use sequencer::open_queue;
 
 /// The maximum number of tasks that one request creates.
 const MAX_TASKS_PER_REQUEST: usize = 64;
-/// The longest delay after a reconnect. A longer one could outlast every connection of a bad link.
-const MAX_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of used keys that are examined concurrently.
 const MAX_KEYS_IN_FLIGHT: usize = 128;
 /// The number of guarded keys at which a submission writes them before it examines further ones.

@@ -75,3 +75,25 @@ async fn lost_replies_do_not_change_the_counts() {
     assert_eq!(queue.purge_jobs(of_f(JobState::Waiting)).await.unwrap(), 20);
     assert_eq!(queue.counts().await.unwrap().waiting, 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn selection_misses_no_job_that_is_retried_meanwhile() {
+    let fixture = Fixture::start();
+    let root = fixture.root("queue");
+    let queue = TaskQueue::new(fixture.client().await, &root);
+    let mut tasks = submit_delayed(&queue, &["f"; 16]).await;
+    tasks.sort();
+    let operator = TaskQueue::new(fixture.client().await, &root);
+    let moves = futures::future::join_all(tasks.iter().map(async |task| {
+        for _ in 0..20 {
+            assert!(operator.cancel(task).await.unwrap());
+            assert!(operator.retry(task).await.unwrap());
+        }
+    }));
+    let listings = async {
+        loop {
+            assert_eq!(queue.select_jobs(&JobSelection::all()).await.unwrap(), tasks);
+        }
+    };
+    tokio::select! { _ = moves => {}, () = listings => {} }
+}

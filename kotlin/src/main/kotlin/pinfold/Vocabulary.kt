@@ -769,7 +769,7 @@ public class SubmitOptions internal constructor() {
 
     /**
      * The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
-     * `keep_results_ms`.
+     * `keep_results_ms`, and -1 keeps the result forever.
      */
     public var keepResult: Duration = Duration.ZERO
 

@@ -9,7 +9,16 @@ from typing import Any
 from .codec import Codec, Form, Untyped
 from .labels import IntegerKeys, has_label
 from .unions import Alternatives
-from .values import MismatchError, WrongTypeError, at, check_keys, load, to_key, warn_of_keys
+from .values import (
+    MismatchError,
+    WrongTypeError,
+    at,
+    check_keys,
+    load,
+    sort_items,
+    to_key,
+    warn_of_keys,
+)
 
 
 class Items(Codec):
@@ -24,9 +33,8 @@ class Items(Codec):
             raise WrongTypeError(value, self.name)
         items: Any = value
         data = [at("[{}]", index, self._item.encode, item) for index, item in enumerate(items)]
-        # The order of a set differs between processes, but equal calls need equal payloads.
-        if isinstance(value, set | frozenset) and not all(type(item) is int for item in data):
-            data.sort(key=repr)
+        if isinstance(value, set | frozenset):
+            sort_items(data)
         return data
 
     def decode(self, data: Any) -> Any:

@@ -23,6 +23,7 @@ from .values import (
     is_model,
     may_omit_fields,
     show,
+    sort_items,
     to_plain,
     warn_of_change,
     warn_of_keys,
@@ -106,6 +107,14 @@ def mark_unset(value: Any, data: Any) -> None:
             marked = {UnsetKey(key) if key in unset else key: stored[key] for key in stored}
             stored.clear()
             stored.update(marked)
+
+
+def sort_sets(value: Any, data: Any) -> None:
+    """Sorts the items that Pydantic has written to ``data`` for each set in ``value``."""
+    # An inner set comes after its outer one, whose order depends on it.
+    for _, part, stored in reversed(list(_aligned("", value, data))):
+        if isinstance(part, set | frozenset) and isinstance(stored, list):
+            sort_items(stored)
 
 
 def restore_unset(value: Any, data: Any) -> None:

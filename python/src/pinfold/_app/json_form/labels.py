@@ -39,6 +39,10 @@ _OPENING, _CLOSING = re.compile(rf'\["{_TOKEN}([ t]*)",'.encode()), f',"{_TOKEN}
 OUTPUT_PLACE = [f"{_TOKEN}tt ", None, _TOKEN]
 """The data that :func:`dump_labelled` writes as the ``null`` that a result will replace."""
 
+TOO_LARGE_FOR_LABELS = (
+    "it is part of a result that is too large to record the classes of its values"
+)
+
 WITHOUT_PLAIN_FORM: dict[type, Callable[[Any], Any]] = {
     bytes: base64.b64decode,
     set: set,
@@ -63,6 +67,14 @@ class IntegerKeys(dict[str, Any]):
     """A mapping whose keys are integers according to its annotation."""
 
 
+class Unlabelled:
+    """Labels a whole result whose own labels did not fit. Its parts have unknown classes."""
+
+
+class UnlabelledAdded:
+    """Like :class:`Unlabelled`, if some parts can only be rebuilt from their labels."""
+
+
 _LABELLED = {it: type(it.__name__, (Labelled, it), {}) for it in (dict, list, str, int, float)}
 
 
@@ -81,6 +93,12 @@ def has_label(data: Any, cls: type) -> bool:
     """Returns ``True`` if ``data`` was an instance of a class with the name of ``cls``."""
     label = data.label if isinstance(data, Labelled) else None
     return label is not None and label.name == label_of(cls).name
+
+
+def lacks_labels(data: Any) -> bool:
+    """Returns ``True`` if ``data`` is a part of a result whose labels did not fit."""
+    label = data.label if isinstance(data, Labelled) else None
+    return label in (label_of(Unlabelled), label_of(UnlabelledAdded))
 
 
 def without_label(data: Any) -> Any:
@@ -134,6 +152,24 @@ def with_labels(value: Any, data: Any, added_class: Callable[[type], type | None
         return data
 
     return visit(value, data)
+
+
+def dump_unlabelled(data: Any, labelled: bytes, added: Iterable[type]) -> bytes:
+    """Serializes a result without the labels of its text ``labelled``, and marks it as such.
+
+    ``added`` has the classes that the application's serializer converts.
+    """
+    is_needed = (_mark(it) in labelled for it in (*WITHOUT_PLAIN_FORM, IntegerKeys, *added))
+    return _mark(UnlabelledAdded if any(is_needed) else Unlabelled) + dump_marked(data)
+
+
+def load_result(text: bytes) -> Any:
+    """Parses a result for its own annotation, which does not depend on labels."""
+    return load_labelled(text.removeprefix(_mark(Unlabelled)).removeprefix(_mark(UnlabelledAdded)))
+
+
+def _mark(cls: type) -> bytes:
+    return _LABEL + "".join(label_of(cls)).replace("t", "\t").encode()
 
 
 def dump_labelled(data: Any) -> bytes:
@@ -205,6 +241,9 @@ def _labelled(data: Any, bits: str) -> Any:
     labelled = _LABELLED[plain](data)
     if bits:
         labelled.label, labelled.tag = Label(bits[:_NAME_BITS], bits[_NAME_BITS:]), tag
+    if plain in (dict, list) and lacks_labels(labelled):
+        for key in list(labelled) if plain is dict else range(len(labelled)):
+            labelled[key] = _labelled(labelled[key], bits)
     return labelled
 
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Any
 
 from .codec import Codec, Form
-from .fidelity import check_complete, check_unchanged, mark_unset, restore_unset
+from .fidelity import check_complete, check_unchanged, mark_unset, restore_unset, sort_sets
 from .records import check_class
 from .unset import has_marks, without_unset
 from .values import MismatchError, dump, generic_origin, to_plain
@@ -49,6 +49,7 @@ class Model(Codec):
         received = self.decode(data)
         if self.cls is not None:
             check_unchanged(value, received)
+        sort_sets(value, data)
         return data
 
     def decode(self, data: Any) -> Any:

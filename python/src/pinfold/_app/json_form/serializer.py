@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
-from .labels import WITHOUT_PLAIN_FORM, IntegerKeys, has_label, label_of, without_label
+from .labels import (
+    TOO_LARGE_FOR_LABELS,
+    WITHOUT_PLAIN_FORM,
+    IntegerKeys,
+    UnlabelledAdded,
+    has_label,
+    label_of,
+    without_label,
+)
 from .unset import has_marks
 from .values import TYPE_MARK, Labelled, MismatchError, at, load, to_plain
 
@@ -47,6 +55,11 @@ class Serializer:
     def __bool__(self) -> bool:
         return bool(self._by_class)
 
+    @property
+    def added_classes(self) -> Iterable[type]:
+        """The classes that have a conversion."""
+        return self._by_class.keys()
+
     def added_class(self, cls: type) -> type | None:
         """Returns ``cls`` or its nearest base that has a conversion."""
         return next((it for it in cls.__mro__ if it in self._by_class), None)
@@ -79,6 +92,8 @@ class Serializer:
     def _rebuild(self, data: Any) -> Any:
         label = data.label if isinstance(data, Labelled) else None
         is_marked = isinstance(data, dict) and TYPE_MARK in data
+        if label == label_of(UnlabelledAdded) and isinstance(data, str | list | dict):
+            raise MismatchError(f"needs an annotation, because {TOO_LARGE_FOR_LABELS}")
         if label is not None and label.name in self._by_label and not is_marked:
             return self.decode_as(self._by_label[label.name], without_label(data))
         if isinstance(data, list):

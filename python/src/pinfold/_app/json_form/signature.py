@@ -16,7 +16,7 @@ from ..._recipes.tasks.failure import Declined, Fatal
 from .codec import Codec, Form, Opaque, Unsupported, Untyped
 from .failures import load_call
 from .fidelity import find_ignored_field, warn_of_unset_fields
-from .labels import OUTPUT_PLACE, dump_labelled, load_labelled, with_labels
+from .labels import OUTPUT_PLACE, dump_labelled, dump_unlabelled, load_result, with_labels
 from .output import Output, take_outputs
 from .parameters import POSITIONAL, SUPPLIED, Layout, accepts_keywords, find_layouts
 from .reflection import read_signature
@@ -243,7 +243,9 @@ class Signature:
         if data is value and type(value) in (type(None), bool, int, float, str):
             return dump(data)
         labelled = dump_labelled(with_labels(value, data, self._serializer.added_class))
-        return labelled if len(labelled) <= MAX_PAYLOAD_BYTES else dump_marked(data)
+        if len(labelled) <= MAX_PAYLOAD_BYTES:
+            return labelled
+        return dump_unlabelled(data, labelled, self._serializer.added_classes)
 
     def _encode_result(self, value: Any) -> Any:
         try:
@@ -263,7 +265,7 @@ class Signature:
         """
         try:
             # A handler of the lower layer commits an empty result if it returns nothing.
-            load = load_marked if self._function is any_call else load_labelled
+            load = load_marked if self._function is any_call else load_result
             data = checked(load, result or b"null")
             with suppress(MismatchError):
                 return checked(self._result.decode, data)

@@ -7,7 +7,7 @@ from typing import Any
 
 from .codec import Codec
 from .fidelity import count_changed_classes
-from .labels import Tag, has_label, is_tagged, without_label
+from .labels import TOO_LARGE_FOR_LABELS, Tag, has_label, is_tagged, lacks_labels, without_label
 from .scalars import SCALARS
 from .values import Labelled, MismatchError, OmittedFieldError, WrongTypeError, to_plain
 
@@ -71,8 +71,14 @@ class Alternatives(Codec):
         # If the value's class has gained a field, another member must not take its place.
         own = [it for it in self._members if it.has_fields and it.cls and has_label(data, it.cls)]
         members = sorted(own or self._members, key=precedence)
-        values = [it for _, it in self._fitting(members, data, lambda member: member.decode(data))]
-        if len(values) > 1:
+        fitting = list(self._fitting(members, data, lambda member: member.decode(data)))
+        values = [value for _, value in fitting]
+        if lacks_labels(data) and data.tag != self._tags[fitting[0][0]]:
+            # Plain values keep their type, but any other member may be what was returned.
+            others = (it for member, it in fitting[1:] if member.cls not in self._primitives)
+            if any(type(it) is not type(values[0]) or it != values[0] for it in others):
+                raise MismatchError(f"fits several of {self.name}, and {TOO_LARGE_FOR_LABELS}")
+        elif len(values) > 1:
             values.sort(key=lambda value: count_changed_classes(value, data))
         return values[0]
 

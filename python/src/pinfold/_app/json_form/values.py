@@ -180,7 +180,7 @@ def _object_to_plain(value: Any, each: Callable[[Any], Any]) -> Any:
         return str(value)
     if is_model(value):
         # That module imports this one.
-        from .fidelity import check_complete, mark_unset
+        from .fidelity import check_complete, mark_unset, sort_sets
 
         try:
             data = to_plain(value.model_dump(mode="json"))
@@ -188,8 +188,14 @@ def _object_to_plain(value: Any, each: Callable[[Any], Any]) -> Any:
             raise MismatchError(f"cannot be serialized: {error}") from None
         check_complete(value, data)
         mark_unset(value, data)
+        sort_sets(value, data)
         return data
     raise MismatchError(f"is {show(value)}, which JSON cannot represent")
+
+
+def sort_items(data: list[Any]) -> None:
+    """Sorts the data of a set, whose order differs between processes and between equal sets."""
+    data.sort(key=None if all(type(item) is int for item in data) else repr)
 
 
 def to_key(data: Any) -> str:

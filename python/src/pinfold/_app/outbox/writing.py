@@ -11,10 +11,10 @@ from .libraries import transaction_of
 from .outbox import find_outbox
 
 if TYPE_CHECKING:
-    from ..task import RemoteTask
+    from ..task import PreparedCall, RemoteTask
 
-Prepare = Callable[[ExitStack], tuple[bytes, dict[str, Any]]]
-"""Returns the payload and the options of a job, like ``task._prepare_job``."""
+Prepare = Callable[[ExitStack], "PreparedCall"]
+"""Prepares the call of a job, like ``task._prepare_job``."""
 
 
 async def submit_in(
@@ -33,9 +33,9 @@ async def submit_in(
     outbox, endpoint, queue = find_outbox(app, transaction), app._endpoint, app._test_queue
     call = endpoint.submit_async if transaction.is_async else endpoint.submit_blocking
     with ExitStack() as submission:
-        payload, options = prepare(submission)
-        await task._link(call, [options])
-        table, op = outbox._table_in(transaction.syntax), task._op_of_call(payload, options)
+        calls = [prepare(submission)]
+        await task._link(call, calls)
+        table, op = outbox._table_in(transaction.syntax), task._op(calls)
         ids = [id] if id else None
         [(id, sql, parameters)] = table.insert(op, ids, app._connection.max_request_bytes)
         if queue is None:
@@ -44,7 +44,7 @@ async def submit_in(
 
     async def store_in_test_queue() -> None:
         if app._test_queue is queue:
-            await task._send(call, payload, options, ExitStack())
+            await task._send(call, calls, ExitStack())
 
     if on_commit is not None:
         transaction.on_commit(on_commit)

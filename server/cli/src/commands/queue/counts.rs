@@ -1,4 +1,4 @@
-//! `pinfold queue counts`, which counts the tasks of each name by state.
+//! `pinfold queue counts`, which counts the jobs of each task by state.
 
 use std::collections::BTreeMap;
 
@@ -16,37 +16,43 @@ use crate::output::{Progress, escape};
 pub(crate) struct Counts {
     /// Names the queue's root znode.
     root: String,
-    /// Counts only the tasks with this name. May be repeated [default: any name].
+    /// Counts only the jobs of this task. May be repeated [default: any task].
     #[arg(long = "name", visible_alias = "task", value_name = "NAME")]
     names: Vec<String>,
-    /// Prints JSON, one object per name.
+    /// Prints JSON, one object per task.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     session: QueueSession,
 }
 
-/// The tasks with one name.
+/// The jobs of one task.
 #[derive(Default)]
 struct Row {
     states: BTreeMap<JobState, u64>,
     control: FunctionControl,
 }
 
-/// Prints a row for each name that has tasks, a pause or a limit, or that was asked for.
+/// Prints a row for each task that has jobs, a pause or a limit, or that was asked for.
 pub(crate) async fn run(Counts { root, names, json, session }: &Counts) -> Result<u8, Failure> {
     with_queue(session, root, async |queue| {
-        let progress = Progress::timing("counting tasks");
-        let all = JobSelection::all();
+        let progress = Progress::timing("counting jobs");
+        let (all, aliases) = (JobSelection::all(), queue.aliases().await?);
+        let names = &aliases.names_of(names);
+        let current = |name: &String| aliases.current_name(name).to_owned();
         let selection = if names.is_empty() { all } else { all.names(names) };
         let mut rows: BTreeMap<_, _> =
-            names.iter().map(|it| (it.clone(), Row::default())).collect();
+            names.iter().map(|it| (current(it), Row::default())).collect();
         for (name, states) in JobReader::open(&queue).await?.counts_by_function(&selection).await? {
-            rows.entry(name).or_default().states = states;
+            let row = rows.entry(current(&name)).or_default();
+            states.into_iter().for_each(|(state, n)| *row.states.entry(state).or_default() += n);
         }
-        for (name, control) in queue.function_controls().await? {
-            if names.is_empty() || names.contains(&name) {
-                rows.entry(name).or_default().control = control;
+        let controls = BTreeMap::from_iter(queue.function_controls().await?);
+        for (name, control) in &controls {
+            // A former name has a row of its own only if its pause or its limit differs.
+            let is_own = current(name) == *name || controls.get(&current(name)) != Some(control);
+            if is_own && (names.is_empty() || names.contains(name)) {
+                rows.entry(name.clone()).or_default().control = control.clone();
             }
         }
         drop(progress);

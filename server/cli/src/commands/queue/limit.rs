@@ -1,4 +1,4 @@
-//! The flags that limit the tasks that share a key, and `pinfold queue limit`.
+//! The flags that limit the jobs that share a key, and `pinfold queue limit`.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use pinfold_recipes::{FunctionLimit, KeyLimit};
 
-use super::selection::warn_of_unknown_names;
+use super::selection::{warn_of_unknown_names, with_aliases};
 use super::{QueueSession, with_queue};
 use crate::commands::Failure;
 use crate::commands::duration::parse_duration;
@@ -14,12 +14,12 @@ use crate::commands::duration::parse_duration;
 /// The limit of `queue submit` and `queue schedule add`.
 #[derive(Debug, Args)]
 pub(crate) struct LimitArgs {
-    /// Sets the key that --max-running and --max-starts apply to. Tasks with the same key share the
-    /// limit, which the master enforces across all workers. `queue work` does not run such tasks
+    /// Sets the key that --max-running and --max-starts apply to. Jobs with the same key share the
+    /// limit, which the master enforces across all workers. `queue work` does not run such jobs
     /// [default: the value of --name].
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     limit_key: Option<String>,
-    /// Limits how many tasks with the same --limit-key run at once [default: no limit].
+    /// Limits how many jobs with the same --limit-key run at once [default: no limit].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     max_running: Option<u32>,
     /// Limits how many attempts with the same --limit-key start within any --period [default: no
@@ -50,10 +50,10 @@ impl LimitArgs {
 pub(crate) struct Limit {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the tasks with this name. If it is repeated, the names share one limit.
+    /// Selects the jobs of this task. If it is repeated, the tasks share one limit.
     #[arg(long = "name", visible_alias = "task", value_name = "NAME", required = true)]
     names: Vec<String>,
-    /// Limits how many of the tasks run at once [default: no limit].
+    /// Limits how many of the jobs run at once [default: no limit].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     max_running: Option<u32>,
     /// Limits how many attempts start within any --period [default: no limit].
@@ -70,13 +70,13 @@ pub(crate) struct Limit {
     session: QueueSession,
 }
 
-/// Sets or removes the limit of the tasks with the given names.
+/// Sets or removes the limit of the given tasks.
 pub(crate) async fn run(arguments: &Limit) -> Result<u8, Failure> {
     let limit = FunctionLimit::new()
         .max_running(arguments.max_running.unwrap_or(0))
         .max_starts(arguments.max_starts.unwrap_or(0), arguments.period.unwrap_or_default());
     with_queue(&arguments.session, &arguments.root, async |queue| {
-        queue.limit_functions(&arguments.names, limit).await?;
+        queue.limit_functions(&with_aliases(&queue, &arguments.names).await?, limit).await?;
         if !arguments.remove {
             warn_of_unknown_names(&queue, &arguments.names).await;
         }

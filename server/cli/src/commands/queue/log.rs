@@ -1,4 +1,4 @@
-//! Forwards a task's standard error to pinfold's standard error while the task runs.
+//! Forwards a job's standard error to pinfold's standard error while the job runs.
 
 use pinfold_recipes::TaskId;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -7,7 +7,7 @@ use tokio::task::spawn_blocking;
 use crate::output::forward_stderr;
 
 /// The maximum number of bytes to keep from the end of standard error. These bytes become the
-/// task's failure reason. The limit ensures that the reason and the exit status fit into a dead
+/// job's failure reason. The limit ensures that the reason and the exit status fit into a dead
 /// letter.
 const MAX_REASON_BYTES: usize = 4_000;
 /// The maximum size of an atomic pipe write, in bytes. A larger write could interleave with the
@@ -16,7 +16,7 @@ const ATOMIC_WRITE_BYTES: usize = 4_096;
 /// The size of the read buffer in bytes, which matches the capacity of a pipe.
 const BUFFER_BYTES: usize = 65_536;
 
-/// A forwarder that prefixes each line with the task ID and keeps the tail of the output.
+/// A forwarder that prefixes each line with the job ID and keeps the tail of the output.
 pub(super) struct Log {
     prefix: Vec<u8>,
     last: Vec<u8>,
@@ -55,7 +55,7 @@ impl Log {
         }
     }
 
-    /// Prefixes each line with the task ID and groups the lines into chunks that can be written
+    /// Prefixes each line with the job ID and groups the lines into chunks that can be written
     /// atomically.
     fn prefix_lines(&self, lines: &[u8]) -> Vec<Vec<u8>> {
         let max_piece = ATOMIC_WRITE_BYTES - self.prefix.len() - 1;

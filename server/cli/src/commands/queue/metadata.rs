@@ -1,4 +1,4 @@
-//! The flag that attaches metadata to a task.
+//! The flag that attaches metadata to a job.
 
 use clap::Args;
 

@@ -9,7 +9,7 @@ use futures::stream::{self, StreamExt};
 use pinfold_client::{ErrorCode, Outcome};
 use pinfold_recipes::{Cause, DeadLetter, Latency, QueueReport, TaskId, TaskQueue};
 
-use super::selection::warn_of_unknown_names;
+use super::selection::{warn_of_unknown_names, with_aliases};
 use super::{QueueSession, format_counts, id_line, parse_task_id, print, with_queue};
 use crate::commands::Failure;
 use crate::commands::duration::parse_duration;
@@ -18,7 +18,7 @@ use crate::output::{Progress, escape};
 
 /// The number of dead letters to read, replay or delete before the command prints its progress.
 const BATCH_SIZE: usize = 256;
-/// The maximum number of tasks that are cancelled concurrently.
+/// The maximum number of jobs that are cancelled concurrently.
 const MAX_CANCELS_IN_FLIGHT: usize = 64;
 
 /// The arguments that identify a queue and its servers.
@@ -39,7 +39,7 @@ pub(crate) struct PauseArgs {
     /// the whole queue].
     #[arg(long, value_name = "ID")]
     worker: Option<String>,
-    /// Applies only to the tasks with this name. May be repeated [default: the whole queue].
+    /// Applies only to the jobs of this task. May be repeated [default: the whole queue].
     #[arg(long = "name", visible_alias = "task", value_name = "NAME", conflicts_with = "worker")]
     names: Vec<String>,
 }
@@ -55,7 +55,7 @@ pub(crate) struct Drain {
     /// Sets --wait in milliseconds.
     #[arg(long, value_name = "MS", hide = true, conflicts_with = "wait")]
     wait_ms: Option<u64>,
-    /// Pauses this worker and waits until it has no tasks or has left the queue [default: the whole
+    /// Pauses this worker and waits until it has no jobs or has left the queue [default: the whole
     /// queue].
     #[arg(long, value_name = "ID")]
     worker: Option<String>,
@@ -90,8 +90,8 @@ pub(crate) struct DeadArgs {
 pub(crate) struct Cancel {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the tasks by their IDs.
-    #[arg(required = true)]
+    /// Selects the jobs by their IDs.
+    #[arg(required = true, value_name = "JOBS")]
     tasks: Vec<String>,
     /// Sets the reason that is recorded in the dead letter.
     #[arg(long, default_value = "cancelled from the command line")]
@@ -105,18 +105,18 @@ pub(crate) struct Cancel {
 pub(crate) struct Replay {
     #[command(flatten)]
     selection: Selection,
-    /// Prints JSON, one object per new task.
+    /// Prints JSON, one object per new job.
     #[arg(long)]
     json: bool,
 }
 
-/// The arguments that select the tasks for `queue forget` and `queue replay`.
+/// The arguments that select the jobs for `queue forget` and `queue replay`.
 #[derive(Debug, Args)]
 pub(crate) struct Selection {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the tasks by their IDs.
-    #[arg(required_unless_present_any = ["all_dead", "causes"])]
+    /// Selects the jobs by their IDs.
+    #[arg(required_unless_present_any = ["all_dead", "causes"], value_name = "JOBS")]
     tasks: Vec<String>,
     /// Selects all dead letters that exist when the command starts.
     #[arg(long, conflicts_with = "tasks")]
@@ -140,12 +140,12 @@ impl QueueArgs {
     }
 }
 
-/// Pauses or resumes the queue, a single worker, or the tasks with some names.
+/// Pauses or resumes the queue, a single worker, or some tasks.
 pub(crate) async fn set_paused(arguments: &PauseArgs, paused: bool) -> Result<u8, Failure> {
     let work = async |queue: TaskQueue| {
         match (paused, &arguments.worker) {
             _ if !arguments.names.is_empty() => {
-                for name in &arguments.names {
+                for name in &with_aliases(&queue, &arguments.names).await? {
                     match paused {
                         true => queue.pause_function(name).await?,
                         false => queue.resume_function(name).await?,
@@ -179,7 +179,7 @@ pub(crate) async fn drain(arguments: &Drain) -> Result<u8, Failure> {
             None => drained.await?,
             Some(limit) => tokio::time::timeout(limit, drained).await.map_err(|_| {
                 let subject = arguments.worker.as_ref().unwrap_or(&arguments.queue.root);
-                Failure::Timeout(format!("{subject} still had tasks after {limit:?}"))
+                Failure::Timeout(format!("{subject} still had jobs after {limit:?}"))
             })??,
         };
         print(&format_counts(&counts, arguments.json))?;
@@ -257,14 +257,14 @@ pub(crate) async fn cancel(arguments: &Cancel) -> Result<u8, Failure> {
     let tasks = parse_task_ids(&arguments.tasks)?;
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let mut status = 0;
-        let progress = Progress::counting("cancelling tasks", Some(tasks.len()));
+        let progress = Progress::counting("cancelling jobs", Some(tasks.len()));
         let cancels = stream::iter(&tasks).map(|task| queue.cancel(task, &arguments.reason));
         let mut outcomes = cancels.buffered(MAX_CANCELS_IN_FLIGHT).zip(stream::iter(&tasks));
         while let Some((is_cancelled, task)) = outcomes.next().await {
             progress.add(1);
             if !is_cancelled? {
                 crate::print_error(format_args!(
-                    "task {task} has already finished or does not exist"
+                    "job {task} has already finished or does not exist"
                 ));
                 status = 1;
             }
@@ -321,7 +321,7 @@ fn encode_payload(payload: &Bytes) -> (&'static str, String) {
     }
 }
 
-/// Resubmits the selected dead letters and prints one new task ID per line.
+/// Resubmits the selected dead letters and prints one new job ID per line.
 pub(crate) async fn replay(arguments: &Replay) -> Result<u8, Failure> {
     let selection = &arguments.selection;
     with_queue(&selection.session, &selection.root, async |queue| {
@@ -340,7 +340,7 @@ pub(crate) async fn replay(arguments: &Replay) -> Result<u8, Failure> {
                     Err(error) => first_error = first_error.or(Some(error)),
                 }
             }
-            // Print every task that was created, even if another replay of the batch failed.
+            // Print every job that was created, even if another replay of the batch failed.
             print(&lines)?;
             first_error.map_or(Ok(()), Err)?;
             progress.add(tasks.len());
@@ -350,17 +350,17 @@ pub(crate) async fn replay(arguments: &Replay) -> Result<u8, Failure> {
     .await
 }
 
-/// Deletes the results and dead letters of the selected tasks.
+/// Deletes the results and dead letters of the selected jobs.
 pub(crate) async fn forget(selection: &Selection) -> Result<u8, Failure> {
     with_queue(&selection.session, &selection.root, async |queue| {
         let mut status = 0;
         let selected = selection.tasks(&queue).await?;
-        let progress = Progress::counting("forgetting tasks", Some(selected.len()));
+        let progress = Progress::counting("forgetting jobs", Some(selected.len()));
         for tasks in selected.chunks(BATCH_SIZE) {
             for (task, outcome) in tasks.iter().zip(queue.forget_many(tasks).await) {
                 progress.add(1);
                 if !outcome? && !selection.tasks.is_empty() {
-                    crate::print_error(format_args!("task {task} has no result or dead letter"));
+                    crate::print_error(format_args!("job {task} has no result or dead letter"));
                     status = 1;
                 }
             }
@@ -371,9 +371,9 @@ pub(crate) async fn forget(selection: &Selection) -> Result<u8, Failure> {
 }
 
 impl Selection {
-    /// Returns the IDs of the selected tasks.
+    /// Returns the IDs of the selected jobs.
     ///
-    /// Without task IDs, this function lists the dead letters up front. Tasks that fail while the
+    /// Without job IDs, this function lists the dead letters up front. Jobs that fail while the
     /// command is running are not included.
     async fn tasks(&self, queue: &TaskQueue) -> Result<Vec<TaskId>, Failure> {
         let _progress = Progress::timing("listing dead letters");

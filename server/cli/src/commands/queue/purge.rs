@@ -1,4 +1,4 @@
-//! `pinfold queue purge`, which deletes tasks in bulk.
+//! `pinfold queue purge`, which deletes jobs in bulk.
 
 use clap::Args;
 use pinfold_recipes::inspect::JobState;
@@ -34,25 +34,25 @@ const STATES: [(&str, State); 10] = [
 pub(crate) struct Purge {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the tasks in one of these states: due, delayed, blocked, running, done, failed or
-    /// cancelled. `waiting` selects the first three, `assigned` all tasks that workers hold, and
+    /// Selects the jobs in one of these states: due, delayed, blocked, running, done, failed or
+    /// cancelled. `waiting` selects the first three, `assigned` all jobs that workers hold, and
     /// `dead` the last two. Separate several states with commas.
     #[arg(long = "state", value_name = "STATE", value_delimiter = ',', value_parser = parse_state)]
     #[arg(default_value = "waiting")]
     states: Vec<State>,
     #[command(flatten)]
     filters: Filters,
-    /// Counts the selected tasks without deleting them.
+    /// Counts the selected jobs without deleting them.
     #[arg(long)]
     dry_run: bool,
-    /// Prints the number of tasks as a JSON object.
+    /// Prints the number of jobs as a JSON object.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     session: QueueSession,
 }
 
-/// Deletes the selected tasks and prints their number.
+/// Deletes the selected jobs and prints their number.
 pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
     let Purge { root, states, filters, dry_run, json, session } = arguments;
     let (mut task_states, mut job_states) = (Vec::new(), Vec::new());
@@ -62,16 +62,16 @@ pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
             State::Job(state) => job_states.push(state),
         }
     }
-    let options = PurgeOptions::from(filters.select(job_states));
-    let options = options.states(task_states).dry_run(*dry_run);
     with_queue(session, root, async |queue| {
-        let progress = Progress::timing(if *dry_run { "counting tasks" } else { "purging tasks" });
+        let options = PurgeOptions::from(filters.select(&queue, job_states).await?);
+        let options = options.states(task_states).dry_run(*dry_run);
+        let progress = Progress::timing(if *dry_run { "counting jobs" } else { "purging jobs" });
         let count = queue.purge(&options).await?;
         drop(progress);
         let verb = if *dry_run { "would purge" } else { "purged" };
         let line = match json {
             true => serde_json::json!({ "purged": count, "dry_run": dry_run }).to_string(),
-            false => format!("{verb} {count} {}", if count == 1 { "task" } else { "tasks" }),
+            false => format!("{verb} {count} {}", if count == 1 { "job" } else { "jobs" }),
         };
         print(&format!("{line}\n"))?;
         Ok(0)

@@ -10,7 +10,7 @@ use super::{QueueSession, id_line, print, with_queue};
 use crate::commands::Failure;
 use crate::output::Progress;
 
-/// The causes of the tasks that are retried by default.
+/// The causes of the jobs that are retried by default.
 const FAILURES: [Cause; 4] = [Cause::Failed, Cause::Vanished, Cause::Deadline, Cause::Unreadable];
 
 /// Arguments of `queue retry`.
@@ -18,8 +18,8 @@ const FAILURES: [Cause; 4] = [Cause::Failed, Cause::Vanished, Cause::Deadline, C
 pub(crate) struct Retry {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the tasks by their IDs, even if they were cancelled.
-    #[arg(conflicts_with_all = ["names", "error_types"])]
+    /// Selects the jobs by their IDs, even if they were cancelled.
+    #[arg(conflicts_with_all = ["names", "error_types"], value_name = "JOBS")]
     tasks: Vec<String>,
     /// Selects all dead letters except the cancelled ones, which is the default.
     #[arg(long, alias = "all-dead", conflicts_with = "tasks")]
@@ -31,26 +31,27 @@ pub(crate) struct Retry {
     causes: Vec<Cause>,
     #[command(flatten)]
     filters: Filters,
-    /// Prints JSON, one object per retried task.
+    /// Prints JSON, one object per retried job.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     session: QueueSession,
 }
 
-/// Retries the selected tasks, and prints the ID of each one that is back in the queue.
+/// Retries the selected jobs, and prints the ID of each one that is back in the queue.
 pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
     let mut tasks = parse_task_ids(&arguments.tasks)?;
     let are_named = !tasks.is_empty();
     with_queue(&arguments.session, &arguments.root, async |queue| {
-        let progress = Progress::timing("retrying tasks");
+        let progress = Progress::timing("retrying jobs");
         if !are_named {
             let causes =
                 if arguments.causes.is_empty() { &FAILURES } else { &arguments.causes[..] };
             tasks = queue.dead_tasks(causes).await?;
         }
         if !arguments.filters.is_empty() {
-            let selection = arguments.filters.select([JobState::Failed, JobState::Cancelled]);
+            let selection =
+                arguments.filters.select(&queue, [JobState::Failed, JobState::Cancelled]).await?;
             let selected = queue.select_jobs(&selection).await?;
             tasks.retain(|task| selected.binary_search(task).is_ok());
         }
@@ -65,14 +66,14 @@ pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
                 }
                 Ok(RetryOutcome::Refused(reason)) => reason,
                 Ok(_) if are_named => "it has no dead letter".to_owned(),
-                // Another client has retried or deleted the task since it was listed.
+                // Another client has retried or deleted the job since it was listed.
                 Ok(_) => continue,
                 Err(error) => {
                     first_error.get_or_insert(error);
                     continue;
                 }
             };
-            crate::print_error(format_args!("task {task} is not retried, because {reason}"));
+            crate::print_error(format_args!("job {task} is not retried, because {reason}"));
             status = u8::from(are_named);
         }
         print(&lines)?;

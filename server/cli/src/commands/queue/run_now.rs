@@ -1,4 +1,4 @@
-//! `pinfold queue run-now`, which ends the delays of tasks.
+//! `pinfold queue run-now`, which ends the delays of jobs.
 
 use clap::Args;
 use pinfold_recipes::inspect::JobState;
@@ -9,7 +9,7 @@ use super::{QueueSession, print, with_queue};
 use crate::commands::Failure;
 use crate::output::Progress;
 
-/// The flags that select tasks instead of their IDs.
+/// The flags that select jobs instead of their IDs.
 const SELECTORS: [&str; 3] = ["all", "names", "error_types"];
 
 /// Arguments of `queue run-now`.
@@ -17,22 +17,23 @@ const SELECTORS: [&str; 3] = ["all", "names", "error_types"];
 pub(crate) struct RunNow {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the tasks by their IDs.
+    /// Selects the jobs by their IDs.
     #[arg(required_unless_present_any = SELECTORS, conflicts_with_all = SELECTORS)]
+    #[arg(value_name = "JOBS")]
     tasks: Vec<String>,
-    /// Selects all delayed tasks.
+    /// Selects all delayed jobs.
     #[arg(long)]
     all: bool,
     #[command(flatten)]
     filters: Filters,
-    /// Prints the number of tasks as a JSON object.
+    /// Prints the number of jobs as a JSON object.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     session: QueueSession,
 }
 
-/// Ends the delays of the selected tasks, and prints their number.
+/// Ends the delays of the selected jobs, and prints their number.
 pub(crate) async fn run(arguments: &RunNow) -> Result<u8, Failure> {
     let mut named = parse_task_ids(&arguments.tasks)?;
     named.sort();
@@ -40,22 +41,25 @@ pub(crate) async fn run(arguments: &RunNow) -> Result<u8, Failure> {
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let progress = Progress::timing("ending delays");
         let tasks = match named.is_empty() {
-            true => queue.select_jobs(&arguments.filters.select([JobState::Delayed])).await?,
+            true => {
+                let delayed = arguments.filters.select(&queue, [JobState::Delayed]).await?;
+                queue.select_jobs(&delayed).await?
+            }
             false => named.clone(),
         };
         let count = queue.run_now_many(&tasks).await?;
         drop(progress);
         let line = match (arguments.json, count) {
             (true, _) => serde_json::json!({ "run_now": count }).to_string(),
-            (false, 1) => "ended the delay of 1 task".to_owned(),
-            (false, _) => format!("ended the delays of {count} tasks"),
+            (false, 1) => "ended the delay of 1 job".to_owned(),
+            (false, _) => format!("ended the delays of {count} jobs"),
         };
         print(&format!("{line}\n"))?;
         let others = (named.len() as u64).saturating_sub(count);
         if others > 0 {
             let given = named.len();
             crate::print_error(format_args!(
-                "{others} of {given} tasks had no delay, or did not exist"
+                "{others} of {given} jobs had no delay, or did not exist"
             ));
         }
         Ok(u8::from(others > 0))

@@ -1,4 +1,4 @@
-//! `pinfold queue schedule`, which manages the schedules that submit tasks periodically.
+//! `pinfold queue schedule`, which manages the schedules that submit jobs periodically.
 
 use std::time::Duration;
 
@@ -20,21 +20,21 @@ use crate::output::escape;
 /// Subcommands of `queue schedule`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScheduleCommand {
-    /// Adds a schedule. The leading master submits one task each time the schedule is due.
+    /// Adds a schedule. The leading master submits one job each time the schedule is due.
     ///
     /// If a schedule with the same name exists, it is replaced. Adding an identical schedule again
     /// has no effect.
     Add(Box<Add>),
     /// Lists the schedules with their next and last due times.
     Ls(ScheduleListArgs),
-    /// Removes schedules, keeping the tasks that they have submitted. Exits with status 1 if a
+    /// Removes schedules, keeping the jobs that they have submitted. Exits with status 1 if a
     /// schedule does not exist.
     Rm(NamesArgs),
-    /// Stops schedules from submitting tasks until `resume`.
+    /// Stops schedules from submitting jobs until `resume`.
     Pause(NamesArgs),
     /// Resumes schedules, starting with the next due time in the future.
     Resume(NamesArgs),
-    /// Submits the task of each schedule immediately and prints the task IDs.
+    /// Submits the job of each schedule immediately and prints the job IDs.
     Run(NamesArgs),
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct Add {
     root: String,
     /// Names the schedule.
     schedule: String,
-    /// Sets the payload of each task.
+    /// Sets the payload of each job.
     payload: String,
     /// Sets the due times as a crontab expression (minute, hour, day of month, month, day of week),
     /// or as @hourly, @daily, @weekly, @monthly or @yearly.
@@ -54,27 +54,27 @@ pub(crate) struct Add {
     /// Sets the time zone for --cron, such as Europe/Berlin.
     #[arg(long, default_value = "UTC", conflicts_with = "every")]
     zone: String,
-    /// Submits a task at this interval, such as 500ms, 15s or 1h30m.
+    /// Submits a job at this interval, such as 500ms, 15s or 1h30m.
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "cron")]
     every: Option<Duration>,
     /// Chooses how to handle missed due times. A due time is missed if no master was running at
     /// that time or within the following minute.
     #[arg(long, value_enum, default_value_t)]
     missed: Missed,
-    /// Skips a run while the task of the previous run is waiting, running or waiting for a retry.
+    /// Skips a run while the job of the previous run is waiting, running or waiting for a retry.
     #[arg(long)]
     skip_overlap: bool,
-    /// Limits the number of attempts before a task becomes a dead letter. `unlimited` sets no
+    /// Limits the number of attempts before a job becomes a dead letter. `unlimited` sets no
     /// limit [default: the master's setting].
     #[arg(long, value_name = "NUMBER", value_parser = parse_attempts)]
     max_attempts: Option<u32>,
-    /// Sets the priority of the tasks. Tasks with a higher priority are assigned first.
+    /// Sets the priority of the jobs. Jobs with a higher priority are assigned first.
     #[arg(long, default_value_t = 0, value_name = "NUMBER", allow_negative_numbers = true)]
     priority: i32,
     /// Requires a worker with this ability (see `queue work --able`). May be repeated.
     #[arg(long = "need", value_name = "ABILITY")]
     needs: Vec<String>,
-    /// Names the function that handles the tasks. Only a worker with a function of this name
+    /// Names the task of the jobs. Only a worker that has this task
     /// receives them.
     #[arg(long)]
     name: Option<String>,
@@ -88,12 +88,12 @@ pub(crate) struct Add {
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum Missed {
-    /// Submits one task, for the most recent missed time
+    /// Submits one job, for the most recent missed time
     #[default]
     Once,
-    /// Submits a task for each missed time, up to the most recent 1,000
+    /// Submits a job for each missed time, up to the most recent 1,000
     All,
-    /// Submits no task for missed times
+    /// Submits no job for missed times
     Skip,
 }
 

@@ -1,16 +1,17 @@
-//! The flags that select tasks by their name and their last error.
+//! The flags that select jobs by their task and their last error.
 
 use clap::Args;
+use pinfold_client::Error;
 use pinfold_recipes::TaskQueue;
 use pinfold_recipes::inspect::{JobReader, JobSelection, JobState};
 
 /// The filters of `queue purge`, `queue retry` and `queue run-now`.
 #[derive(Debug, Args)]
 pub(super) struct Filters {
-    /// Selects only the tasks with this name. May be repeated [default: any name].
+    /// Selects only the jobs of this task. May be repeated [default: any task].
     #[arg(long = "name", visible_alias = "task", value_name = "NAME")]
     names: Vec<String>,
-    /// Selects only the tasks whose last attempt failed with an exception of this class, such as
+    /// Selects only the jobs whose last attempt failed with an exception of this class, such as
     /// ConnectionError. An empty class selects those without an exception. May be repeated.
     #[arg(long = "error-type", value_name = "CLASS")]
     error_types: Vec<String>,
@@ -21,12 +22,27 @@ impl Filters {
         self.names.is_empty() && self.error_types.is_empty()
     }
 
-    /// Selects the tasks in `states` that pass the filters.
-    pub(super) fn select(&self, states: impl IntoIterator<Item = JobState>) -> JobSelection {
+    /// Selects the jobs in `states` that pass the filters.
+    pub(super) async fn select(
+        &self,
+        queue: &TaskQueue,
+        states: impl IntoIterator<Item = JobState>,
+    ) -> Result<JobSelection, Error> {
         let jobs =
             self.error_types.iter().fold(JobSelection::new(states), JobSelection::error_type);
-        if self.names.is_empty() { jobs } else { jobs.names(&self.names) }
+        Ok(match self.names.is_empty() {
+            true => jobs,
+            false => jobs.names(with_aliases(queue, &self.names).await?),
+        })
     }
+}
+
+/// Returns the current and the former names of the tasks that have one of `names`.
+pub(super) async fn with_aliases(
+    queue: &TaskQueue,
+    names: &[String],
+) -> Result<Vec<String>, Error> {
+    Ok(queue.aliases().await?.names_of(names))
 }
 
 /// Warns of each name that no worker has, which is probably misspelled. It is no error, because a
@@ -35,7 +51,7 @@ pub(super) async fn warn_of_unknown_names(queue: &TaskQueue, names: &[String]) {
     // The command has taken effect, so a failure of this check must not fail it.
     for name in JobReader::unknown_functions(queue, names).await.unwrap_or_default() {
         crate::print_error(format_args!(
-            "warning: no worker runs tasks named {name:?}; `pinfold queue counts` lists the names"
+            "warning: no worker has the task {name:?}; `pinfold queue counts` lists the tasks"
         ));
     }
 }

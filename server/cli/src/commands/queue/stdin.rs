@@ -18,7 +18,7 @@ use crate::output::Progress;
 /// How much of the input is read and checked before any of it is submitted, in bytes. A mistake in
 /// a smaller input therefore submits nothing.
 const PART_BYTES: usize = 32 << 20;
-/// The number of tasks that are submitted between two updates of the progress.
+/// The number of jobs that are submitted between two updates of the progress.
 const TASKS_PER_CALL: usize = 4_096;
 
 /// Reads all of standard input as one payload of at most `limit` bytes.
@@ -35,7 +35,7 @@ pub(super) async fn read_payload(limit: usize) -> Result<Bytes, Failure> {
     })
 }
 
-/// Submits one task for each line of standard input, and prints the task IDs.
+/// Submits one job for each line of standard input, and prints the job IDs.
 pub(super) async fn submit_lines(
     queue: &TaskQueue,
     mut reader: LineReader,
@@ -51,7 +51,7 @@ pub(super) async fn submit_lines(
             0 => Failure::System(reason),
             _ => Failure::System(format!("{reason}; the first {submitted} lines were submitted")),
         })?;
-        let progress = Progress::counting("submitting tasks", Some(reader.lines_read));
+        let progress = Progress::counting("submitting jobs", Some(reader.lines_read));
         progress.add(submitted);
         let mut ids = String::new();
         let mut tasks = reader.tasks(&part).map(|(key, payload)| {
@@ -72,7 +72,7 @@ pub(super) async fn submit_lines(
                 Err(error) => break Err(error),
             });
         };
-        // Print the tasks that are known to exist, even if later ones have failed.
+        // Print the jobs that are known to exist, even if later ones have failed.
         print(&ids)?;
         outcome?;
     }

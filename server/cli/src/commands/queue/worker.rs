@@ -1,4 +1,4 @@
-//! `pinfold queue work`, which claims tasks one at a time and runs a program for each.
+//! `pinfold queue work`, which claims jobs one at a time and runs a program for each.
 
 use std::ffi::OsString;
 use std::io;
@@ -39,13 +39,13 @@ pub(crate) struct Work {
     /// Sets the ID of this worker [default: HOSTNAME-PID].
     #[arg(long)]
     id: Option<String>,
-    /// Declares an ability of this worker, for tasks submitted with --need. May be repeated.
+    /// Declares an ability of this worker, for jobs submitted with --need. May be repeated.
     #[arg(long = "able", value_name = "ABILITY")]
     abilities: Vec<String>,
-    /// Exits after running this many tasks, counting each attempt [default: no limit].
+    /// Exits after running this many jobs, counting each attempt [default: no limit].
     #[arg(long, value_name = "NUMBER")]
     tasks: Option<u64>,
-    /// Gives the program to run and its arguments. Its environment contains the task ID in
+    /// Gives the program to run and its arguments. Its environment contains the job ID in
     /// PINFOLD_TASK, the attempt number (starting at 1) in PINFOLD_ATTEMPT, and the fencing token
     /// in PINFOLD_TOKEN.
     #[arg(last = true, required = true, value_name = "CMD")]
@@ -58,8 +58,8 @@ pub(crate) struct Work {
 
 /// Returns a channel that counts the `SIGINT` and `SIGTERM` signals received.
 ///
-/// After the first signal the worker claims no more tasks. After the second it stops the current
-/// task.
+/// After the first signal the worker claims no more jobs. After the second it stops the current
+/// job.
 fn count_signals() -> Result<watch::Receiver<u32>, Failure> {
     let mut signals = Signals::listen(&SHUTDOWN_SIGNALS)?;
     let (sender, signal_count) = watch::channel(0);
@@ -78,13 +78,13 @@ async fn wait_for_signals(signal_count: &mut watch::Receiver<u32>, times: u32) {
     let _ = signal_count.wait_for(|count| *count >= times).await;
 }
 
-/// Waits until the worker must stop trying to settle a task.
+/// Waits until the worker must stop trying to settle a job.
 async fn wait_to_give_up(signal_count: &mut watch::Receiver<u32>) {
     wait_for_signals(signal_count, 2).await;
     sleep(SETTLE_TIMEOUT).await;
 }
 
-/// Claims and runs tasks until a signal arrives or the `--tasks` limit is reached.
+/// Claims and runs jobs until a signal arrives or the `--tasks` limit is reached.
 pub(crate) async fn work(arguments: &Work) -> Result<u8, Failure> {
     parse_path(&arguments.root)?;
     check_program_exists(&arguments.program)?;
@@ -123,7 +123,7 @@ pub(crate) async fn work(arguments: &Work) -> Result<u8, Failure> {
         }
         done += 1;
     }
-    // A claim may be in flight. If the session ended first, its task would use an attempt.
+    // A claim may be in flight. If the session ended first, its job would use an attempt.
     tokio::select! {
         () = queue.settled() => {}
         () = wait_to_give_up(&mut signal_count) => {}
@@ -145,11 +145,11 @@ async fn renew(client: &Client) -> Result<Client, Failure> {
     }
 }
 
-/// Runs the program for one claimed task and records the outcome.
+/// Runs the program for one claimed job and records the outcome.
 ///
 /// If there is no room for the outcome, the worker waits for room or a second signal. After any
 /// other rejection it logs the error and continues. The attempt is then recorded as failed, with
-/// the server's error as the reason, unless the task already belongs to another worker.
+/// the server's error as the reason, unless the job already belongs to another worker.
 async fn attempt(
     Work { program: argv, inheritance, .. }: &Work,
     claim: Claim,
@@ -169,9 +169,9 @@ async fn attempt(
     let (mut pipes, mut program) = match start.await {
         Ok(started) => started,
         Err(failure) => {
-            // The program never ran, so the task must not use an attempt.
+            // The program never ran, so the job must not use an attempt.
             if let Err(error) = claim.leave().await {
-                tracing::warn!(%error, "cannot return the task; holding it until the session ends");
+                tracing::warn!(%error, "cannot return the job; holding it until the session ends");
             }
             return Err(failure);
         }
@@ -193,11 +193,11 @@ async fn attempt(
         () = give_up => Err(Error::new(ErrorKind::Closed, "received a second signal")),
     };
     if let Err(error) = recorded {
-        tracing::warn!(task = %claim.task, %error, "cannot settle the task; abandoning it");
-        // Wait until the failure has been recorded. If this is the last task, the process is about
+        tracing::warn!(task = %claim.task, %error, "cannot settle the job; abandoning it");
+        // Wait until the failure has been recorded. If this is the last job, the process is about
         // to exit. Exiting before the write completes would lose the failure reason.
         if let Err(error) = claim.leave().await {
-            tracing::warn!(%error, "cannot abandon the task; holding it until the session ends");
+            tracing::warn!(%error, "cannot abandon the job; holding it until the session ends");
         }
     }
     Ok(())
@@ -217,7 +217,7 @@ async fn settle(
         }
         Ok(ProgramEnd::TooMuchOutput) => {
             let reason = format!(
-                "the result of task {} has {} bytes or more, the limit is {limit}",
+                "the result of job {} has {} bytes or more, the limit is {limit}",
                 claim.task,
                 limit + 1
             );
@@ -225,13 +225,13 @@ async fn settle(
             claim.fail(reason).await
         }
         Err(reason) => {
-            tracing::warn!(task = %claim.task, reason, "stopped the program; releasing the task");
+            tracing::warn!(task = %claim.task, reason, "stopped the program; releasing the job");
             claim.release().await
         }
     }
 }
 
-/// How the program's run for one task ended.
+/// How the program's run for one job ended.
 enum ProgramEnd {
     /// The program exited with status 0, and wrote this result.
     Succeeded(Bytes),

@@ -50,6 +50,18 @@ fn pause_and_limit_show_in_the_counts_and_the_status() {
 }
 
 #[test]
+fn commands_follow_the_aliases_of_a_task() {
+    let server = server();
+    succeed(&server, "submit /q x --task mail");
+    let old = succeed(&server, "submit /q x --task send");
+    let aliases = concat!(r#"{"renamed":{"send":"mail"}}"#, "\n");
+    assert!(run(&server, &["create", "/q/aliases", aliases]).status.success());
+    succeed(&server, "pause /q --name mail");
+    assert!(succeed(&server, &format!("status /q {old}")).ends_with("send is paused"));
+    assert_eq!(object(&server, "counts /q --name mail")["waiting"], 2);
+}
+
+#[test]
 fn pause_and_limit_warn_of_a_name_that_no_worker_has() {
     let server = server();
     let warning = |line: &str| {
@@ -63,7 +75,7 @@ fn pause_and_limit_warn_of_a_name_that_no_worker_has() {
     for command in ["pause /q", "resume /q", "limit /q --max-running 1"] {
         assert_eq!(warning(&format!("queue {command} --name mail")), "");
         let message = warning(&format!("queue {command} --name mail --name mial"));
-        assert!(message.contains(r#"no worker runs tasks named "mial""#), "{message}");
+        assert!(message.contains(r#"no worker has the task "mial""#), "{message}");
     }
 }
 
@@ -93,11 +105,11 @@ fn bulk_commands_leave_other_names_and_states_alone() {
     assert_eq!(succeed(&server, "retry /q --name mail"), "");
     assert_eq!(succeed(&server, "retry /q --name mail --cause cancelled --error-type Other"), "");
     assert_eq!(succeed(&server, "retry /q --name mail --cause cancelled"), mail.0);
-    assert_eq!(succeed(&server, "run-now /q --name mail"), "ended the delays of 2 tasks");
+    assert_eq!(succeed(&server, "run-now /q --name mail"), "ended the delays of 2 jobs");
     assert_eq!(queue(&server, &format!("run-now /q {} {}", mail.1, other.1)).0, 1);
-    assert_eq!(succeed(&server, "purge /q --name other --state failed"), "purged 0 tasks");
-    assert_eq!(succeed(&server, "purge /q --name other --dry-run"), "would purge 2 tasks");
-    assert_eq!(succeed(&server, "purge /q --name other --state due,cancelled"), "purged 2 tasks");
-    assert_eq!(succeed(&server, "purge /q --state delayed"), "purged 1 task");
+    assert_eq!(succeed(&server, "purge /q --name other --state failed"), "purged 0 jobs");
+    assert_eq!(succeed(&server, "purge /q --name other --dry-run"), "would purge 2 jobs");
+    assert_eq!(succeed(&server, "purge /q --name other --state due,cancelled"), "purged 2 jobs");
+    assert_eq!(succeed(&server, "purge /q --state delayed"), "purged 1 job");
     assert_eq!(object(&server, "counts /q")["waiting"], 3);
 }

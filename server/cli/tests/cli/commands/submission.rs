@@ -30,9 +30,9 @@ fn purge_makes_room_in_a_queue_that_has_reached_max_waiting() {
     assert_eq!(refused.status.code(), Some(125));
     assert!(text(&refused.stderr).contains("QUEUE_FULL"), "{refused:?}");
     let purge = |args: &[&str]| stdout(&server, &[&["queue", "purge", "/q"], args].concat());
-    assert_eq!(purge(&["--dry-run"]), "would purge 3 tasks\n");
-    assert_eq!(purge(&["--state", "done,dead"]), "purged 0 tasks\n");
-    assert_eq!(purge(&["--name", "a"]), "purged 2 tasks\n");
+    assert_eq!(purge(&["--dry-run"]), "would purge 3 jobs\n");
+    assert_eq!(purge(&["--state", "done,dead"]), "purged 0 jobs\n");
+    assert_eq!(purge(&["--name", "a"]), "purged 2 jobs\n");
     assert!(submit("b").status.success());
     for args in [&["/q", "--state", "late"][..], &["/typo"]] {
         assert!(!run(&server, &[&["queue", "purge"], args].concat()).status.success());

@@ -157,11 +157,20 @@ impl ActionRun<'_> {
     async fn change_queue(&self, client: &Client) -> Result<Option<TaskId>, Error> {
         let queue = TaskQueue::new(client.clone(), &self.request.path);
         let schedules = Schedules::new(client.clone(), &self.request.path);
+        let names_of = async |name| queue.aliases().await.map(|it| it.names_of([name]));
         match &self.request.action {
             QueueAction::Pause => queue.pause().await?,
             QueueAction::Resume => queue.resume().await?,
-            QueueAction::PauseTask { name } => queue.pause_function(name).await?,
-            QueueAction::ResumeTask { name } => queue.resume_function(name).await?,
+            QueueAction::PauseTask { name } => {
+                for name in names_of(name).await? {
+                    queue.pause_function(&name).await?;
+                }
+            }
+            QueueAction::ResumeTask { name } => {
+                for name in names_of(name).await? {
+                    queue.resume_function(&name).await?;
+                }
+            }
             QueueAction::LimitTask { name, max_running, max_starts, period_ms } => {
                 let mut limit = FunctionLimit::new();
                 if let Some(max) = max_running {
@@ -171,7 +180,7 @@ impl ActionRun<'_> {
                     let period = Duration::from_millis(period_ms.unwrap_or(0));
                     limit = limit.max_starts(max_starts.unwrap_or(0), period);
                 }
-                queue.limit_function(name, limit).await?;
+                queue.limit_functions(&names_of(name).await?, limit).await?;
             }
             QueueAction::PauseWorker { name } => queue.pause_worker(name).await?,
             QueueAction::ResumeWorker { name } => queue.resume_worker(name).await?,

@@ -9,7 +9,9 @@ use crate::base::payload::encode;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::none_if_missing;
 use crate::tasks::model::options::check_name;
+use crate::tasks::operations::aliases::read_aliases;
 use crate::tasks::operations::controls::{read_control, read_controls};
+use crate::tasks::record::aliases::Aliases;
 use crate::tasks::record::function_control::{
     FunctionControl, FunctionLimit, LimitRecord, Setting,
 };
@@ -95,6 +97,16 @@ impl TaskQueue {
     pub async fn function_controls(&self) -> Result<Vec<(String, FunctionControl)>, Error> {
         let Inner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || read_controls(client, layout)).await.map(Vec::from_iter)
+    }
+
+    /// Returns the former names that the workers of an App have declared for its tasks.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause`].
+    #[doc(hidden)]
+    pub async fn aliases(&self) -> Result<Aliases, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        retry_on_disconnect(client, || read_aliases(client, layout)).await
     }
 
     async fn write_setting(&self, name: &str, setting: Setting, data: Bytes) -> Result<(), Error> {

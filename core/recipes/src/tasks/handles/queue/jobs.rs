@@ -7,7 +7,7 @@ use pinfold_client::ErrorCode::NoNode;
 use super::TaskQueue;
 use crate::base::bulk::window;
 use crate::base::session::{ErrorClass, after_partial_write, classify};
-use crate::tasks::handles::batch::job_key;
+use crate::tasks::model::job_key::job_key;
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::operations::status::StateReader;
 use crate::tasks::record::TaskId;

@@ -8,16 +8,18 @@ use super::{Inner, TaskQueue};
 use crate::base::retry::Backoff;
 use crate::base::session::after_partial_write;
 use crate::tasks::model::options::TaskOptions;
-use crate::tasks::operations::receipts::{ReceiptStore, is_receipt_conflict};
+use crate::tasks::operations::call_receipts::{CallReceiptStore, is_receipt_conflict};
 use crate::tasks::operations::submission::SubmittedTask;
 use crate::tasks::record::TaskId;
 
 impl TaskQueue {
     /// Submits those of `tasks` whose receipts do not exist yet, and returns all of them.
+    /// `foreign` is empty, or has a second name for each receipt.
     pub(crate) async fn submit_once(
         &self,
         parent: &TaskId,
         tasks: &[(Bytes, TaskOptions)],
+        foreign: &[String],
     ) -> Result<Vec<SubmittedTask>, Error> {
         let Inner { client, layout, sequencer, .. } = &*self.inner();
         // Reading the receipts must not reorder the parent's calls that share a key.
@@ -25,13 +27,14 @@ impl TaskQueue {
             tasks.iter().filter_map(|(_, it)| Some(format!("{parent}/{}", it.key.as_ref()?)));
         let place = sequencer.join(keys.collect(), &[]);
         place.wait().await;
-        let names: Vec<_> = tasks.iter().map(|(_, options)| options.receipt.as_str()).collect();
+        let own = tasks.iter().map(|(_, options)| &options.receipt);
+        let names: Vec<_> = own.chain(foreign).map(String::as_str).collect();
         let (mut client, mut backoff, mut has_written) = (client.clone(), Backoff::new(), false);
         // A receipt that appears later may be the result of this call's own lost request.
         let mut existed: Option<Vec<bool>> = None;
         loop {
-            let store = ReceiptStore { client: &client, layout, parent };
-            let known = match store.look_up(&names).await {
+            let store = CallReceiptStore { client: &client, layout, parent };
+            let mut known = match store.look_up(&names).await {
                 Ok(known) => known,
                 Err(error) => {
                     let retried = backoff.retry_in_any_session(&mut client, error).await;
@@ -39,6 +42,9 @@ impl TaskQueue {
                     continue;
                 }
             };
+            for (index, task) in known.split_off(tasks.len()).into_iter().enumerate() {
+                known[index] = known[index].take().or(task);
+            }
             let existed =
                 existed.get_or_insert_with(|| known.iter().map(Option::is_some).collect());
             let new: Vec<_> = (0..tasks.len()).filter(|index| known[*index].is_none()).collect();
@@ -54,7 +60,7 @@ impl TaskQueue {
                 Err(error) => return Err(after_partial_write(error, has_written)),
             };
             let names = new.iter().map(|index| names[*index].to_owned());
-            let store = ReceiptStore { client: &client.living(), ..store };
+            let store = CallReceiptStore { client: &client.living(), ..store };
             store.record(names.zip(SubmittedTask::ids(created.clone())).collect()).await;
             let mut created = created.into_iter();
             let known = known.into_iter().zip(existed).map(|(id, existed)| {

@@ -23,17 +23,17 @@ use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::operations::call_receipts::receipt_deletion;
 use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::marked::{MarkedTask, is_refusal, may_mark, release_key_ops};
-use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::retention::{Deletion, is_conflict};
-use crate::tasks::operations::status::{Place, StateReader};
+use crate::tasks::operations::scan::Place;
+use crate::tasks::operations::status::StateReader;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::{Mark, Sequel};
-use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum number of tasks that are read or deleted concurrently.
@@ -52,8 +52,6 @@ const PURGED: &str = "the task was deleted";
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct PurgeOptions {
-    states: Vec<TaskState>,
-    /// The filters for all tasks, and the App's states that are selected in addition to `states`.
     jobs: JobSelection,
     only: Option<BTreeSet<TaskId>>,
     is_dry_run: bool,
@@ -68,7 +66,7 @@ impl Default for PurgeOptions {
 #[doc(hidden)]
 impl From<JobSelection> for PurgeOptions {
     fn from(jobs: JobSelection) -> PurgeOptions {
-        PurgeOptions { states: Vec::new(), jobs, only: None, is_dry_run: false }
+        PurgeOptions { jobs, only: None, is_dry_run: false }
     }
 }
 
@@ -80,7 +78,7 @@ impl PurgeOptions {
 
     /// Selects the tasks in these states, instead of the waiting tasks.
     pub fn states(self, states: impl IntoIterator<Item = TaskState>) -> PurgeOptions {
-        PurgeOptions { states: states.into_iter().collect(), ..self }
+        PurgeOptions { jobs: self.jobs.kinds(states), ..self }
     }
 
     /// Selects only the tasks with one of these names. An empty name selects unnamed tasks.
@@ -130,10 +128,6 @@ impl TaskQueue {
 struct PurgedHead {
     id: String,
     key: String,
-    /// The name in a result.
-    name: String,
-    /// The needs of an unfinished task, which include its name.
-    needs: Needs,
     progress: bool,
     follows: Option<CompactId>,
     /// The task in a dead letter.
@@ -155,7 +149,7 @@ impl Purge<'_> {
     async fn run(&self) -> Result<(), Error> {
         let mut rejection = None;
         let places = retry_on_disconnect(self.client, || self.places()).await?;
-        if self.options.jobs.can_be_in(TaskState::Waiting) && !self.options.is_dry_run {
+        if self.options.jobs.depends_on_time() && !self.options.is_dry_run {
             // Whether a job is delayed must not depend on this machine's clock.
             ensure_server_time(self.client, self.layout).await;
         }
@@ -216,11 +210,8 @@ impl Purge<'_> {
         let mut places = vec![(TaskState::Waiting, String::new())];
         places.extend(workers.into_iter().map(|worker| (TaskState::Assigned, worker)));
         places.extend([TaskState::Done, TaskState::Dead].map(|state| (state, String::new())));
-        let PurgeOptions { states, jobs, .. } = self.options;
-        let has_marked = |state| state == TaskState::Assigned && states.contains(&TaskState::Dead);
-        places.retain(|(state, _)| {
-            states.contains(state) || has_marked(*state) || jobs.can_be_in(*state)
-        });
+        let selected = self.options.jobs.places();
+        places.retain(|(place, _)| selected.contains(place));
         Ok(places)
     }
 
@@ -273,13 +264,12 @@ impl Purge<'_> {
         let Some((data, stat)) = none_if_missing(bulk::get(client, &path).await)? else {
             return Ok(None);
         };
-        let outer = decode::<PurgedHead>(&data).map(|(head, _)| head).unwrap_or_default();
-        let head = outer.task.as_deref().unwrap_or(&outer);
-        let name = if head.name.is_empty() { head.needs.function() } else { &head.name };
-        let found = || FoundTask::new(task.clone(), place.0, place.1.clone(), data.clone(), stat);
-        if !self.options.jobs.has_name(name) || !self.is_selected(found()).await? {
+        let found = FoundTask::new(task.clone(), place.0, place.1.clone(), data.clone(), stat);
+        if !self.is_selected(found).await? {
             return Ok(None);
         }
+        let outer = decode::<PurgedHead>(&data).map(|(head, _)| head).unwrap_or_default();
+        let head = outer.task.as_deref().unwrap_or(&outer);
         let marked = match marks {
             true => self.marked(task, &place.1, &data, &stat).await?,
             false => None,
@@ -318,18 +308,15 @@ impl Purge<'_> {
         Ok(may_mark(self.client, self.layout, worker, stat).await?.then_some(marked))
     }
 
-    /// Returns `true` if the state and the last error of a task are selected.
     async fn is_selected(&self, task: FoundTask) -> Result<bool, Error> {
-        let PurgeOptions { states, jobs, .. } = self.options;
-        if task.is_deleted() || !jobs.has_error_of(&task) {
+        let jobs = &self.options.jobs;
+        if task.is_deleted() || !jobs.has_record(&task) {
             return Ok(false);
         }
-        Ok(states.contains(&task.state())
-            || self
-                .reader
-                .classify(vec![task])
-                .await?
-                .iter()
-                .any(|it| jobs.has_state(it.1.state())))
+        if jobs.has_kind_of(&task) {
+            return Ok(true);
+        }
+        let classified = self.reader.classify(vec![task]).await?;
+        Ok(classified.iter().any(|(task, standing)| jobs.has_state(task, standing.state())))
     }
 }

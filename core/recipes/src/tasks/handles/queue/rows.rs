@@ -13,9 +13,9 @@ use pinfold_client::{Client, Error, ErrorKind};
 use super::{Inner, TaskQueue};
 use crate::base::payload::max_payload;
 use crate::tasks::model::outbox::row::{Row, RowJob};
+use crate::tasks::operations::call_receipts::is_receipt_conflict;
 use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::inputs::check_inputs;
-use crate::tasks::operations::receipts::is_receipt_conflict;
 use crate::tasks::operations::row_receipts::{RowReceipts, expire};
 use crate::tasks::operations::submission::{Submission, count_waiting};
 use crate::tasks::record::row_id::RowId;
@@ -204,7 +204,10 @@ impl RowBatch<'_> {
             if let Some(slot) = open.get_mut(key) {
                 *slot = slot.filter(|task| {
                     let rows = &tasks[*task];
-                    rows.len() < MAX_MERGED_ROWS && self.pending[rows[0]].job.policy == job.policy
+                    let first = &self.pending[rows[0]].job;
+                    rows.len() < MAX_MERGED_ROWS
+                        && first.policy == job.policy
+                        && first.head.options.needs.function() == job.head.options.needs.function()
                 });
                 if let Some(rows) = slot.map(|task| &mut tasks[task]) {
                     rows.insert(if job.policy.replaces { 0 } else { rows.len() }, position);

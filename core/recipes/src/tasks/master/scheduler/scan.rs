@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{Action, FETCH_WINDOW, READY_BYTES, Scheduler};
 use crate::tasks::master::backlog::Backlog;
 use crate::tasks::master::event::MasterEvent;
-use crate::tasks::master::functions::Functions;
+use crate::tasks::master::functions::FunctionControls;
 use crate::tasks::master::graph::Graph;
 use crate::tasks::master::workers::{AssignmentTerms, WorkerState};
 use crate::tasks::operations::controls::Controls;
@@ -90,7 +90,7 @@ impl Scheduler {
     ) -> Scheduler {
         let mut scheduler = Scheduler {
             backlog: scan.backlog,
-            functions: Functions::new(scan.controls),
+            functions: FunctionControls::new(scan.controls),
             is_paused: scan.is_paused,
             ..Scheduler::new(now)
         };

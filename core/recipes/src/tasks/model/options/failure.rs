@@ -25,11 +25,7 @@ impl TaskOptions {
         }
         let options = TaskOptions { max_waiting: 0, ..(**options).clone() }.name(&self.on_failure);
         options.validate().map_err(|error| invalid(error.message()))?;
-        let (Value::Object(mut stored), defaults) = (json!(options), json!(TaskOptions::new()))
-        else {
-            return Ok(Map::new());
-        };
-        stored.retain(|name, value| defaults[name] != *value);
+        let mut stored = options.changed();
         stored.remove("name");
         let nested = options.stored_failure_options()?;
         stored.remove("on_failure_options");

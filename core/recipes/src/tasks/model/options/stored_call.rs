@@ -28,11 +28,17 @@ thread_local! {
 }
 
 impl TaskOptions {
+    /// Returns the options that are not defaults, by their names in the API table.
+    pub(crate) fn changed(&self) -> Map<String, Value> {
+        let Value::Object(mut options) = json!(self) else { return Map::new() };
+        DEFAULTS.with(|defaults| options.retain(|name, value| defaults[name] != *value));
+        options
+    }
+
     /// Returns a JSON object with the options that are not defaults. It omits the name and
     /// `max_waiting`, which have columns of their own.
     pub(crate) fn to_column(&self) -> String {
-        let Value::Object(mut options) = json!(self) else { return String::new() };
-        DEFAULTS.with(|defaults| options.retain(|name, value| defaults[name] != *value));
+        let mut options = self.changed();
         options.retain(|name, _| name != "name" && name != "max_waiting");
         let [inputs, outcomes] = [&self.inputs, &self.outcomes]
             .map(|all| all.iter().map(|(at, task)| (at.clone(), task.to_string())).collect());

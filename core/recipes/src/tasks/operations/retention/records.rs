@@ -13,13 +13,13 @@ use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::RecordKind;
+use crate::tasks::operations::call_receipts::receipt_deletion;
 use crate::tasks::operations::marked::release_key_ops;
-use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
+use crate::tasks::record::call_receipt::parent_of;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::receipt::parent_of;
 
 /// The number of records that are read or deleted together.
 pub(crate) const BATCH_LEN: u16 = 512;

@@ -2,22 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pinfold_client::{Client, Error};
+use pinfold_client::Error;
 
 use super::{MAX_IN_FLIGHT, StateReader};
-use crate::base::bulk::{self, read_each, window};
-use crate::base::retry::retry_on_disconnect;
-use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::base::bulk::window;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::model::state::{JobState, STATES, Standing};
-use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::record::TaskId;
+use crate::tasks::model::task::TaskState;
+use crate::tasks::operations::scan::Scan;
 
 /// The number of records under one parent znode after which counting stops.
 const SAMPLE_SIZE: usize = 10_000;
-
-/// Where a listing has seen a task: the kind of parent znode, and the worker of an assignment.
-pub(crate) type Place = (TaskState, String);
 
 /// The number of tasks in each state.
 #[derive(Debug)]
@@ -35,12 +30,15 @@ impl StateReader {
         let states = STATES.iter().map(|(state, _)| (*state, 0)).collect();
         let mut counts = StateCounts { states, is_estimate: false, due_since_ms: None };
         self.count(TaskState::Waiting, max_bytes, &mut counts).await?;
-        for batch in self.assignments().await?.chunks(window(&self.client, MAX_IN_FLIGHT)) {
-            let found = self.read_at(batch).await?.into_iter().flatten().collect();
-            for (_, standing) in self.classify(found).await? {
-                *counts.states.entry(standing.state()).or_default() += 1;
+        let mut scan = Scan::new(&self.client, &self.layout, &[TaskState::Assigned]);
+        while let Some(page) = scan.next_page().await? {
+            for batch in page.chunks(window(&self.client, MAX_IN_FLIGHT)) {
+                for (_, standing) in self.classify(scan.read_tasks(batch).await?).await? {
+                    *counts.states.entry(standing.state()).or_default() += 1;
+                }
             }
         }
+        scan.finish()?;
         Ok(counts)
     }
 
@@ -56,15 +54,14 @@ impl StateReader {
         let mut near = Listing::ascending(place.parent(&self.layout), page_len);
         let mut far = Listing::descending(place.parent(&self.layout), page_len);
         let (mut seen, mut sample, mut bytes) = (BTreeSet::new(), BTreeMap::<_, u64>::new(), 0);
-        let mut total = None;
+        let (mut reader, mut total) = (Scan::new(&self.client, &self.layout, &[place]), None);
         while let Some(page) = near.next_ids(&self.client).await? {
             let unseen = page.into_iter().filter(|id| seen.insert(id.sequence()));
             let batch: Vec<_> = unseen.map(|id| (id, (place, String::new()))).collect();
             if batch.is_empty() {
                 break;
             }
-            let found = self.read_at(&batch).await?.into_iter().flatten().collect();
-            for (found, standing) in self.classify(found).await? {
+            for (found, standing) in self.classify(reader.read_tasks(&batch).await?).await? {
                 bytes += usize::try_from(found.stat.data_length).unwrap_or(0);
                 if let Standing::Due { since_ms } = standing {
                     counts.due_since_ms =
@@ -90,46 +87,5 @@ impl StateReader {
             assigned = scaled;
         }
         Ok(())
-    }
-
-    pub(crate) async fn assignments(&self) -> Result<Vec<(TaskId, Place)>, Error> {
-        let StateReader { client, layout, .. } = self;
-        let list = || async {
-            let workers = none_if_missing(client.get_children(&layout.assign()).await)?;
-            let workers = workers.unwrap_or_default().0;
-            let parents = workers.iter().map(|worker| layout.assignments(worker)).collect();
-            let listings = read_each(client, parents, Client::get_children).await?;
-            let mut assigned = Vec::new();
-            for (worker, listing) in workers.into_iter().zip(listings) {
-                let ids = listing.iter().flat_map(|it| &it.0).filter_map(|it| TaskId::parse(it));
-                assigned.extend(ids.map(|id| (id, (TaskState::Assigned, worker.clone()))));
-            }
-            Ok(assigned)
-        };
-        retry_on_disconnect(client, list).await
-    }
-
-    /// Reads each task from the znode that was listed. Returns `None` for a task that has since
-    /// moved, has been deleted or cannot be read.
-    pub(crate) async fn read_at(
-        &self,
-        batch: &[(TaskId, Place)],
-    ) -> Result<Vec<Option<FoundTask>>, Error> {
-        let read = || async {
-            let mut reads = Vec::with_capacity(batch.len());
-            for (id, (place, worker)) in batch {
-                let path = FoundTask::path_of(&self.layout, id, *place, worker);
-                reads.push(bulk::get(&self.client, &path));
-            }
-            let mut found = Vec::with_capacity(batch.len());
-            for (index, read) in reads.into_iter().enumerate() {
-                let znode = none_if_unreadable(read.await)?;
-                let (id, (place, worker)) = batch[index].clone();
-                let task = znode.map(|(data, stat)| FoundTask::new(id, place, worker, data, stat));
-                found.push(task.filter(|task| !task.is_deleted()));
-            }
-            Ok(found)
-        };
-        retry_on_disconnect(&self.client, read).await
     }
 }

@@ -4,68 +4,62 @@ use std::collections::BTreeMap;
 
 use pinfold_client::Error;
 
-use super::{Place, StateReader};
+use super::StateReader;
 use crate::base::bulk::window;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::none_if_missing;
-use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::model::selection::JobSelection;
-use crate::tasks::model::state::JobState;
-use crate::tasks::model::task::TaskState;
+use crate::tasks::model::state::{JobState, Standing};
+use crate::tasks::model::task::FoundTask;
 use crate::tasks::operations::clock::ensure_server_time;
+use crate::tasks::operations::scan::{MAX_IN_FLIGHT, Place, Scan};
 use crate::tasks::record::TaskId;
-
-/// The maximum number of records that are read together.
-const MAX_BATCH: usize = 256;
 
 /// The function and the state of each selected job.
 type Selected = BTreeMap<TaskId, (String, JobState)>;
 
 impl StateReader {
-    /// Returns the selected jobs that the session may read, including those of all completed
-    /// writes. A job that moves during the call appears once, unless it moves back to the queue.
-    pub(crate) async fn select(&self, selection: &JobSelection) -> Result<Selected, Error> {
+    /// Waits until the server has applied all completed writes.
+    pub(crate) async fn sync(&self) -> Result<(), Error> {
         let StateReader { client, layout, .. } = self;
-        none_if_missing(retry_on_disconnect(client, || client.sync(layout.root())).await)?;
-        let mut selected = Selected::new();
-        for place in [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead] {
-            if !selection.can_be_in(place) {
-                continue;
-            }
-            if place == TaskState::Assigned {
-                self.select_among(&self.assignments().await?, selection, &mut selected).await?;
-                continue;
-            }
-            let mut listing = Listing::ascending(place.parent(layout), FULL_PAGE);
-            while let Some(page) = listing.next_ids(client).await? {
-                if place == TaskState::Waiting {
-                    // Whether a job is delayed must not depend on this machine's clock.
-                    ensure_server_time(client, layout).await;
-                }
-                let listed: Vec<_> =
-                    page.into_iter().map(|it| (it, (place, String::new()))).collect();
-                self.select_among(&listed, selection, &mut selected).await?;
-            }
-        }
-        Ok(selected)
+        none_if_missing(retry_on_disconnect(client, || client.sync(layout.root())).await).map(drop)
     }
 
-    async fn select_among(
-        &self,
-        listed: &[(TaskId, Place)],
-        selection: &JobSelection,
-        selected: &mut Selected,
-    ) -> Result<(), Error> {
-        for batch in listed.chunks(window(&self.client, MAX_BATCH)) {
-            let found = self.read_at(batch).await?.into_iter().flatten();
-            let found = found.filter(|task| selection.has_record(task)).collect();
-            for (task, standing) in self.classify(found).await? {
-                if selection.has_state(standing.state()) {
-                    let name = task.function().to_owned();
-                    selected.insert(task.id, (name, standing.state()));
+    /// Starts a scan of the places in which the selected jobs can be.
+    pub(crate) fn scan(&self, selection: &JobSelection) -> Scan<'_> {
+        Scan::new(&self.client, &self.layout, &selection.places())
+    }
+
+    /// Returns the selected jobs that the session may read, including those of all completed
+    /// writes. Fails if the scan is incomplete.
+    pub(crate) async fn select(&self, selection: &JobSelection) -> Result<Selected, Error> {
+        self.sync().await?;
+        let (mut scan, mut selected) = (self.scan(selection), Selected::new());
+        while let Some(page) = scan.next_page().await? {
+            if selection.depends_on_time() {
+                ensure_server_time(&self.client, &self.layout).await;
+            }
+            for batch in page.chunks(window(&self.client, MAX_IN_FLIGHT)) {
+                for (job, standing) in self.read_selected(&mut scan, batch, selection).await? {
+                    let name = job.function().to_owned();
+                    selected.insert(job.id, (name, standing.state()));
                 }
             }
         }
-        Ok(())
+        scan.finish().map(|()| selected)
+    }
+
+    /// Reads the jobs that `scan` has listed, and returns those that are selected.
+    pub(crate) async fn read_selected(
+        &self,
+        scan: &mut Scan<'_>,
+        listed: &[(TaskId, Place)],
+        selection: &JobSelection,
+    ) -> Result<Vec<(FoundTask, Standing)>, Error> {
+        let mut jobs = scan.read_tasks(listed).await?;
+        jobs.retain(|job| selection.has_record(job));
+        let mut jobs = self.classify(jobs).await?;
+        jobs.retain(|(job, standing)| selection.has_state(job, standing.state()));
+        Ok(jobs)
     }
 }

@@ -20,8 +20,8 @@ use super::{Submission, SubmittedTask, new_task_op};
 use crate::base::bulk::{batch_limit, window};
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::Layout;
-use crate::tasks::operations::receipts::{is_receipt_conflict, receipt_ops};
-use crate::tasks::record::receipt::receipt_of;
+use crate::tasks::operations::call_receipts::{is_receipt_conflict, receipt_ops};
+use crate::tasks::record::call_receipt::receipt_of;
 use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum number of requests in flight.

@@ -13,7 +13,7 @@ use pinfold_client::{Client, Error};
 use super::checkpoint::Checkpoint;
 use super::marker::Verdict;
 use super::request::Request;
-use super::search::Search;
+use super::search::visit_tasks;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
 use crate::tasks::layout::Layout;
@@ -108,7 +108,7 @@ impl Recovery<'_> {
                 wanted.insert(self.items[*index].0.id.as_str(), (*at, later));
             }
         }
-        let (mut search, mut missing) = (Search::new(client, layout), unproven.len());
+        let mut missing = unproven.len();
         let visit = |task: &TaskId, id: &str| {
             if let Some(&(at, later)) = wanted.get(id)
                 && matches!(fates[at], Fate::Unknown(_))
@@ -118,9 +118,9 @@ impl Recovery<'_> {
             }
             if missing == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        search.run(numbers.clone(), visit).await?;
-        let (has_read_all, is_planted) =
-            (search.has_read_all(&numbers), is_planted(client, Failpoint::ResendUnproven));
+        let visited = visit_tasks(client, layout, numbers.clone(), visit).await?;
+        let has_read_all = visited.count == numbers.end.saturating_sub(numbers.start);
+        let is_planted = is_planted(client, Failpoint::ResendUnproven);
         for &(at, may_be_absent) in unproven {
             if (may_be_absent && has_read_all || is_planted)
                 && matches!(fates[at], Fate::Unknown(_))

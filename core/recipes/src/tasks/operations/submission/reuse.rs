@@ -19,6 +19,7 @@ use pinfold_client::{Client, Error, MultiOp, Stat};
 use super::key::{GuardedKey, Key};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
+use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy, KeyUntil};
 use crate::tasks::operations::locate::{Location, is_gone, locate};
@@ -105,6 +106,12 @@ impl Duplicate<'_> {
     /// Applies the policy to the key's task.
     async fn decide(&self, task: &TaskId) -> Result<Plan, Error> {
         let &Duplicate { client, layout, policy, .. } = self;
+        if self.head.options.has_ambiguous_key()
+            && let Some(Some(found)) = none_if_unreadable(locate(client, layout, task).await)?
+            && !found.is_deleted(task)
+        {
+            self.head.options.check_key_holder(found.decode(task.clone()).function())?;
+        }
         if policy == KeyPolicy::default() {
             let is_free = !is_planted(client, Failpoint::TrustDanglingKey)
                 && is_gone(client, layout, task).await?;

@@ -19,7 +19,7 @@ use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::parent;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::TaskHead;
-use crate::tasks::record::receipt::receipt_of;
+use crate::tasks::record::call_receipt::receipt_of;
 
 /// The reserve is a tenth of the limit. For a small limit it is a quarter, up to this amount.
 const SMALL_RESERVE: Usage = Usage { znodes: 64, bytes: 64 << 10 };

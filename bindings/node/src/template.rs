@@ -1,0 +1,166 @@
+//! The templates of an App's tasks. See [`template`] for the methods.
+//!
+//! A mistake in a definition is thrown as a plain `Error`, which the caller gives a subject.
+
+use napi::bindgen_prelude::{Either, Unknown};
+use napi_derive::napi;
+use pinfold_glue::Op;
+use pinfold_glue::app::Error;
+use pinfold_glue::template::{self, Dialect, SUBMIT, SubmitOnce, Template, Templates};
+
+use crate::error::{ErrorFields, catch_panic, to_fields};
+use crate::recipe::convert_arguments;
+
+/// The defaults, the defined tasks and the declared schedules of one App.
+#[napi]
+pub struct NativeTemplates {
+    inner: Templates,
+}
+
+#[napi]
+impl NativeTemplates {
+    /// Starts an App with these defaults.
+    #[napi(constructor)]
+    pub fn new(defaults: String, handler: Option<&NativeTemplate>) -> napi::Result<Self> {
+        let inner = throw(Templates::new(&Dialect::NODE, &defaults, inner(handler)))?;
+        Ok(NativeTemplates { inner })
+    }
+
+    /// Checks the retention options of an App, and returns its limits as JSON.
+    #[napi]
+    pub fn retention(options: String) -> napi::Result<String> {
+        throw(template::retention(&Dialect::NODE, &options))
+    }
+
+    /// Returns the template of a task.
+    #[napi]
+    pub fn template(
+        &self,
+        names: Vec<String>,
+        options: String,
+        handler: Option<&NativeTemplate>,
+    ) -> napi::Result<NativeTemplate> {
+        Ok(NativeTemplate { inner: throw(self.inner.template(names, &options, inner(handler)))? })
+    }
+
+    /// Returns the declared schedules as JSON.
+    #[napi]
+    pub fn schedules(&self) -> napi::Result<String> {
+        throw(self.inner.schedules())
+    }
+
+    /// Rejects the name of a declared schedule.
+    #[napi]
+    pub fn check_undeclared(&self, name: String) -> napi::Result<()> {
+        throw(self.inner.check_undeclared(&name))
+    }
+
+    /// Returns the warnings that have not been emitted.
+    #[napi]
+    pub fn take_warnings(&self) -> Vec<String> {
+        self.inner.take_warnings()
+    }
+}
+
+/// A task with the options of its jobs.
+#[napi]
+pub struct NativeTemplate {
+    pub(crate) inner: Template,
+}
+
+#[napi]
+impl NativeTemplate {
+    /// Returns a copy in which `options` override the template's own.
+    #[napi]
+    pub fn with_options(
+        &self,
+        options: String,
+        handler: Option<&NativeTemplate>,
+    ) -> napi::Result<NativeTemplate> {
+        Ok(NativeTemplate { inner: throw(self.inner.with(&options, inner(handler)))? })
+    }
+
+    /// Makes this the template that is found under the task's names.
+    #[napi]
+    pub fn define(&self) {
+        self.inner.define();
+    }
+
+    /// Returns `true` if the jobs have an `onFailure` task.
+    #[napi]
+    pub fn has_on_failure(&self) -> bool {
+        self.inner.has_on_failure()
+    }
+
+    /// Returns the options whose functions must be called for each call.
+    #[napi]
+    pub fn functions(&self) -> Vec<String> {
+        self.inner.functions()
+    }
+
+    /// Returns the options whose functions must be called for a schedule.
+    #[napi]
+    pub fn scheduled_functions(&self) -> Vec<String> {
+        self.inner.scheduled_functions()
+    }
+
+    /// Declares the schedules in a JSON array.
+    #[napi]
+    pub fn declare(&self, schedules: String) -> napi::Result<()> {
+        throw(self.inner.declare(&schedules))
+    }
+
+    /// Returns the definition of a schedule that is added at run time, as JSON.
+    #[napi]
+    pub fn added_schedule(&self, schedule: String) -> napi::Result<String> {
+        throw(self.inner.added_schedule(&schedule))
+    }
+}
+
+/// Names the submits of one attempt of a task that has `submitOnce`.
+#[napi]
+pub struct NativeCallReceipts {
+    inner: SubmitOnce,
+}
+
+#[napi]
+impl NativeCallReceipts {
+    /// Starts an attempt of the job `parent`.
+    #[napi(constructor)]
+    pub fn new(parent: String) -> napi::Result<NativeCallReceipts> {
+        let inner = template::submit_once(&parent);
+        Ok(NativeCallReceipts { inner: inner.map_err(|it| napi::Error::from_reason(it.message))? })
+    }
+
+    /// Returns the receipt of each call, given the arguments of [`SUBMIT`].
+    #[napi]
+    pub fn take(&mut self, args: Vec<Unknown<'_>>) -> napi::Result<Either<Taken, ErrorFields>> {
+        let arguments = convert_arguments(SUBMIT, args)?;
+        let take = || template::take_receipts(&mut self.inner, Op::recipe(SUBMIT, arguments?)?);
+        Ok(match catch_panic(take) {
+            Ok(receipts) => Either::A(Taken { receipts }),
+            Err(error) => Either::B(to_fields(error)),
+        })
+    }
+
+    /// Makes the receipts of a failed submit available again.
+    #[napi]
+    pub fn give_back(&mut self, receipts: Vec<String>) {
+        self.inner.give_back(&receipts);
+    }
+}
+
+/// The receipts of one submit. An array would look like an error.
+#[napi(object)]
+pub struct Taken {
+    /// The receipt of each call.
+    pub receipts: Vec<String>,
+}
+
+fn inner(template: Option<&NativeTemplate>) -> Option<Template> {
+    template.map(|template| template.inner.clone())
+}
+
+fn throw<T>(result: Result<T, Error>) -> napi::Result<T> {
+    result.map_err(|error| napi::Error::from_reason(error.message()))
+}

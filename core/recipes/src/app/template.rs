@@ -1,0 +1,279 @@
+//! The options of an App's tasks, for the SDKs in Python and Node.
+//!
+//! An SDK passes the options of a task once, as a JSON object with the names of the API table, and
+//! holds the resulting [`Template`]. A submit then passes only [`Calls`]. The SDK converts units,
+//! checks types, serialises arguments and calls the user's functions. Every other rule is here, and
+//! [`Dialect`] lists the rules in which the released SDKs differ.
+
+mod calls;
+mod canonical;
+mod dialect;
+mod given;
+mod retention;
+mod schedule;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use pinfold_client::Error;
+
+pub use self::calls::{Calls, SubmitOnce};
+pub use self::dialect::Dialect;
+use self::given::Given;
+pub use self::retention::Retention;
+use self::schedule::Declaration;
+use crate::base::session::invalid_argument;
+use crate::tasks::model::options::TaskOptions;
+
+/// The options that the job of `on_failure` cannot have, because a failure can neither call a
+/// function nor wait for jobs. Each comes with its description and the options that depend on it.
+const LOST_ON_FAILURE: [(&str, &str, &[&str]); 3] = [
+    ("key", "its key", &["key_until", "replace"]),
+    ("limit_key", "its limits", &["max_running", "max_starts", "period_ms"]),
+    ("after", "its option after", &[]),
+];
+
+/// The defaults, the defined tasks and the declared schedules of one App.
+#[derive(Clone)]
+pub struct Templates(Arc<Registry>);
+
+struct Registry {
+    dialect: &'static Dialect,
+    defaults: Given,
+    /// The task that the defaults have as `on_failure`, unless they only name it.
+    default_handler: Option<Template>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The defined tasks, under their names and their aliases.
+    tasks: HashMap<String, Template>,
+    schedules: BTreeMap<String, Declaration>,
+    /// The warnings that the SDK has not taken yet.
+    warnings: Vec<String>,
+    /// The warnings about definitions, which are only given once.
+    given_warnings: BTreeSet<String>,
+}
+
+/// A task with the options of its jobs.
+#[derive(Clone)]
+pub struct Template(Arc<Definition>);
+
+#[derive(Clone)]
+struct Definition {
+    /// The SDK's task keeps its App alive, and the App keeps the tasks that it defines.
+    app: Weak<Registry>,
+    dialect: &'static Dialect,
+    name: String,
+    aliases: Vec<String>,
+    given: Given,
+    /// The converted options. An SDK may report an invalid one only when a job is submitted.
+    options: Result<TaskOptions, Error>,
+    /// The task of `on_failure`, unless the option only names it.
+    handler: Option<Template>,
+    /// Whether the option `key` overrides that of the definition.
+    has_own_key: bool,
+}
+
+impl Templates {
+    /// Starts an App whose tasks have these `defaults`. `handler` is the task of their
+    /// `on_failure`.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` with a message that starts with the invalid option.
+    pub fn new(
+        dialect: &'static Dialect,
+        defaults: &str,
+        handler: Option<Template>,
+    ) -> Result<Templates, Error> {
+        let defaults = Given::default().with(Given::parse(defaults)?);
+        defaults.check_early(dialect)?;
+        let registry =
+            Registry { dialect, defaults, default_handler: handler, state: Mutex::default() };
+        Ok(Templates(Arc::new(registry)))
+    }
+
+    /// Returns the template of a task, whose `options` override the defaults. `names` has its name,
+    /// followed by its aliases. `handler` is the task of the option `on_failure`.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Templates::new`].
+    pub fn template(
+        &self,
+        mut names: Vec<String>,
+        options: &str,
+        handler: Option<Template>,
+    ) -> Result<Template, Error> {
+        let name = if names.is_empty() { String::new() } else { names.remove(0) };
+        self.0.with_defaults(name, names).with(Given::parse(options)?, handler).map(Template::new)
+    }
+
+    /// Returns the warnings that the SDK must emit. It calls this after every other method.
+    pub fn take_warnings(&self) -> Vec<String> {
+        std::mem::take(&mut self.0.state().warnings)
+    }
+}
+
+impl Registry {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a task that has only the defaults.
+    fn with_defaults(self: &Arc<Self>, name: String, aliases: Vec<String>) -> Definition {
+        let is_own = |handler: &str| handler == name || aliases.iter().any(|it| it == handler);
+        // The task that handles all failures must not receive its own.
+        let (given, handler) = match self.defaults.on_failure().is_some_and(is_own) {
+            true => (self.defaults.without(["on_failure"]), None),
+            false => (self.defaults.clone(), self.default_handler.clone()),
+        };
+        let (app, dialect, options) = (Arc::downgrade(self), self.dialect, Ok(TaskOptions::new()));
+        Definition { app, dialect, name, aliases, given, options, handler, has_own_key: false }
+    }
+
+    /// Returns the task that is defined under `name`, or else one with the defaults.
+    fn task_named(self: &Arc<Self>, name: &str) -> Template {
+        let defined = self.state().tasks.get(name).cloned();
+        defined.unwrap_or_else(|| Template::new(self.with_defaults(name.to_owned(), Vec::new())))
+    }
+}
+
+impl Definition {
+    fn with(&self, overrides: Given, handler: Option<Template>) -> Result<Definition, Error> {
+        let handler = if overrides.mentions("on_failure") { handler } else { self.handler.clone() };
+        let given = self.given.clone().with(overrides);
+        given.check_early(self.dialect)?;
+        let (app, name, aliases) = (self.app.clone(), self.name.clone(), self.aliases.clone());
+        Ok(Definition {
+            app,
+            name,
+            aliases,
+            given,
+            options: Ok(TaskOptions::new()),
+            handler,
+            ..*self
+        })
+    }
+}
+
+impl Template {
+    fn new(mut definition: Definition) -> Template {
+        definition.options = definition.given.convert(definition.dialect);
+        let template = Template(Arc::new(definition));
+        // The task that an option only names may be defined later, and is then checked at a submit.
+        template.0.handler.iter().for_each(|handler| template.warn_of_losses(handler));
+        template
+    }
+
+    /// Returns a copy in which `options` override the template's own. `null` unsets an option.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Templates::new`].
+    pub fn with(&self, options: &str, handler: Option<Template>) -> Result<Template, Error> {
+        let overrides = Given::parse(options)?;
+        if overrides.mentions("submit_once") && !overrides.is_set("submit_once") {
+            let defined = self.app()?.state().tasks.get(&self.0.name).cloned();
+            if defined.is_some_and(|defined| defined.0.given.is_set("submit_once")) {
+                return Err(invalid_argument("a call cannot turn off its submit_once"));
+            }
+        }
+        let has_own_key = self.0.has_own_key || overrides.mentions("key");
+        Ok(Template::new(Definition { has_own_key, ..self.0.with(overrides, handler)? }))
+    }
+
+    /// Makes this the template that `on_failure` and schedules find under the task's names.
+    pub fn define(&self) {
+        let Some(app) = self.0.app.upgrade() else { return };
+        let names = [&self.0.name].into_iter().chain(&self.0.aliases);
+        app.state().tasks.extend(names.map(|name| (name.clone(), self.clone())));
+        self.handler().iter().for_each(|handler| self.warn_of_losses(handler));
+    }
+
+    /// Returns `true` if the jobs have an `on_failure` task, which the App's default may not give.
+    pub fn has_on_failure(&self) -> bool {
+        self.0.given.on_failure().is_some()
+    }
+
+    /// Returns the template for a submit that starts now, with the options of its `on_failure`.
+    #[must_use]
+    pub fn resolve(&self) -> Template {
+        if !self.has_on_failure() {
+            return self.clone();
+        }
+        let options = self.0.options.clone().and_then(|it| self.with_handler(it, &mut Vec::new()));
+        Template(Arc::new(Definition { options, ..(*self.0).clone() }))
+    }
+
+    /// Adds the options of the `on_failure` task. `enclosing` have failed before this task.
+    fn with_handler(
+        &self,
+        options: TaskOptions,
+        enclosing: &mut Vec<Template>,
+    ) -> Result<TaskOptions, Error> {
+        // A task may be its own handler, or that of its handler.
+        let Some(handler) = self.handler().filter(|_| !enclosing.contains(self)) else {
+            return Ok(options);
+        };
+        enclosing.push(self.clone());
+        self.warn_of_losses(&handler);
+        let lost = handler
+            .losses()
+            .flat_map(|(name, _, dependents)| [name].into_iter().chain(dependents.iter().copied()));
+        let own = handler.0.given.without(lost).convert(handler.0.dialect)?;
+        let own = handler.with_handler(own.with_job_key(&handler.0.name), enclosing)?;
+        Ok(if own == TaskOptions::new() { options } else { options.on_failure_options(own) })
+    }
+
+    fn handler(&self) -> Option<Template> {
+        let named = || Some(self.0.app.upgrade()?.task_named(self.0.given.on_failure()?));
+        self.0.handler.clone().or_else(named)
+    }
+
+    /// Returns the entries of [`LOST_ON_FAILURE`] that apply to this task as a handler.
+    fn losses(
+        &self,
+    ) -> impl Iterator<Item = (&'static str, &'static str, &'static [&'static str])> {
+        let given = &self.0.given;
+        let is_lost = |name| given.is_function(name) || (name == "after" && given.is_set(name));
+        LOST_ON_FAILURE.into_iter().filter(move |(name, ..)| is_lost(*name))
+    }
+
+    /// Warns once. An error would break the programs of releases that ignored these options.
+    fn warn_of_losses(&self, handler: &Template) {
+        let (names, losses): (Vec<_>, Vec<_>) = handler.losses().map(|it| (it.0, it.1)).unzip();
+        let Some(app) = self.0.app.upgrade().filter(|_| !names.is_empty()) else { return };
+        let dialect = self.0.dialect;
+        let on_failure = dialect.option("on_failure");
+        let message = format!(
+            "{}: the {on_failure} {} is submitted without {}, because a failure can neither call \
+             a function nor wait for jobs; pass {}.options({}) as {on_failure}",
+            dialect.task(&self.0.name),
+            dialect.task(&handler.0.name),
+            losses.join(" and "),
+            handler.0.name,
+            dialect.constant_options(&names),
+        );
+        let mut state = app.state();
+        if state.given_warnings.insert(message.clone()) {
+            state.warnings.push(message);
+        }
+    }
+
+    fn app(&self) -> Result<Arc<Registry>, Error> {
+        self.0.app.upgrade().ok_or_else(|| invalid_argument("the task's App no longer exists"))
+    }
+}
+
+/// Compares the identities of two templates.
+impl PartialEq for Template {
+    fn eq(&self, other: &Template) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl std::fmt::Debug for Template {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Template").field(&self.0.name).finish()
+    }
+}

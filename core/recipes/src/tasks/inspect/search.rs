@@ -1,0 +1,131 @@
+//! Selects jobs by state, task, error and text.
+
+use pinfold_client::Error;
+use serde::Serialize;
+
+use super::Inspector;
+use super::excerpt::PREVIEW;
+use super::scan::Scan;
+use super::task::TaskRow;
+use crate::tasks::model::selection::JobSelection;
+use crate::tasks::model::selection::text::TextSearch;
+use crate::tasks::model::state::JobState;
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::record::TaskId;
+
+/// The conditions that a job must all meet. The default selects every job.
+#[derive(Debug, Default)]
+pub struct JobQuery {
+    /// The states of the jobs. An empty list selects all.
+    pub states: Vec<JobState>,
+    /// The name of the jobs' task, which is empty for unnamed jobs.
+    pub task: Option<String>,
+    /// The `error` of a group of failures.
+    pub error: Option<String>,
+    /// The `pattern` of a message in a group of failures.
+    pub message: Option<String>,
+    /// The text to find.
+    pub search: Option<TextSearch>,
+}
+
+impl Inspector<'_> {
+    /// Converts a query. Its task stands for all names of that task.
+    pub(super) fn selection_of(&self, query: &JobQuery) -> JobSelection {
+        let JobQuery { states, task, error, message, search } = query;
+        let jobs = match states.is_empty() {
+            true => JobSelection::all(),
+            false => JobSelection::new(states.iter().copied()),
+        };
+        let jobs = jobs.failure(error.clone(), message.clone()).text(search.clone());
+        task.iter().fold(jobs, |jobs, task| jobs.names(self.aliases().names_of([task])))
+    }
+}
+
+impl Scan<'_> {
+    /// Returns the next selected job, with its state.
+    pub(super) fn next_match(
+        &mut self,
+        selection: &JobSelection,
+    ) -> Result<Option<(FoundTask, JobState)>, Error> {
+        while let Some(record) = self.next()? {
+            let job = record.decode();
+            if selection.has_record(&job) {
+                let state = self.state_of(&job);
+                if selection.has_state(&job, state) {
+                    return Ok(Some((job, state)));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A page of jobs. A short page need not be the last, because one call examines few jobs.
+#[derive(Debug, Serialize)]
+pub struct JobPage {
+    jobs: Vec<TaskRow>,
+    /// The ID after which the next page starts, or `None` if all jobs have been examined.
+    next: Option<String>,
+}
+
+/// The IDs of a range of jobs.
+#[derive(Debug, Serialize)]
+pub struct JobIds {
+    ids: Vec<String>,
+    /// The highest czxid of the jobs' znodes. It is text, because JavaScript could round a number.
+    zxid: String,
+    /// The ID after which the next range starts, or `None` if all jobs have been examined.
+    next: Option<String>,
+}
+
+impl Inspector<'_> {
+    /// Returns up to `limit` jobs that follow the ID `after` and match `query`. Jobs that the user
+    /// may not read are omitted.
+    ///
+    /// # Errors
+    /// Returns `NO_AUTH` if the user may not read a parent znode.
+    pub fn jobs(
+        &self,
+        query: &JobQuery,
+        after: Option<&str>,
+        is_descending: bool,
+        limit: usize,
+    ) -> Result<JobPage, Error> {
+        let selection = self.selection_of(query);
+        let places = selection.places();
+        let context = self.wait_context(places.first().copied().unwrap_or(TaskState::Done))?;
+        let (mut scan, mut jobs) = (Scan::new(self, places, after, is_descending), Vec::new());
+        while jobs.len() < limit
+            && let Some((job, _)) = scan.next_match(&selection)?
+        {
+            jobs.push(self.row(&job, &context, PREVIEW));
+        }
+        Ok(JobPage { jobs, next: scan.finish()? })
+    }
+
+    /// Returns the IDs of further jobs that match `query`. The newest job comes first, so that new
+    /// jobs cannot keep a listing from ending.
+    ///
+    /// # Errors
+    /// Returns `NO_AUTH` if the user may not read a parent znode.
+    pub fn job_ids(&self, query: &JobQuery, after: Option<&str>) -> Result<JobIds, Error> {
+        let (selection, mut ids, mut zxid) = (self.selection_of(query), Vec::new(), 0);
+        let mut scan = Scan::new(self, selection.places(), after, true);
+        while let Some((job, _)) = scan.next_match(&selection)? {
+            ids.push(job.id.to_string());
+            zxid = zxid.max(job.stat.czxid);
+        }
+        Ok(JobIds { ids, zxid: zxid.to_string(), next: scan.finish()? })
+    }
+
+    /// Returns `true` if the user may read a job, the job matches `query`, and it has not moved to
+    /// another znode after `zxid`.
+    pub fn still_matches(&self, job: &TaskId, query: &JobQuery, zxid: i64) -> bool {
+        let selection = self.selection_of(query);
+        self.locate(job).is_ok_and(|job| {
+            job.stat.czxid <= zxid
+                && selection.has_record(&job)
+                && selection.has_state(&job, self.standing(&job).state())
+        })
+    }
+}

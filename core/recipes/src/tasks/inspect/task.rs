@@ -1,0 +1,190 @@
+//! Finds a task and describes it, in whichever state it is.
+
+pub(super) mod related;
+
+use bytes::Bytes;
+use pinfold_client::{Error, ErrorCode};
+use serde::Serialize;
+
+use self::related::Relations;
+use super::Inspector;
+use super::excerpt::{Excerpt, FULL, label, labels, shorten};
+use super::state::WaitContext;
+use crate::base::payload::decode;
+use crate::tasks::model::state::JobState;
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::waiting::WaitReason;
+use crate::tasks::record::metadata::{MAX_METADATA, Metadata};
+use crate::tasks::record::{Cause, ProgressHead, TaskId, UNLIMITED_ATTEMPTS};
+
+/// How often the locations of a task are searched while the queue keeps changing.
+const MAX_SEARCHES: usize = 100;
+
+/// A task in a list. Times are in milliseconds since the Unix epoch, or 0 if unknown.
+#[derive(Debug, Serialize)]
+pub(super) struct TaskRow {
+    id: String,
+    /// The kind of record.
+    state: &'static str,
+    job_state: JobState,
+    function: String,
+    key: String,
+    attempt: u32,
+    max_attempts: Option<u32>,
+    /// The priority, which a result does not keep.
+    priority: Option<i32>,
+    worker: String,
+    submitted_ms: i64,
+    due_ms: Option<i64>,
+    started_ms: i64,
+    ended_ms: Option<i64>,
+    wait: Option<WaitReason>,
+    /// The failure of a dead letter, or of the previous attempt of an unfinished task.
+    failure: Option<FailureView>,
+    payload: Option<Excerpt>,
+    result: Option<Excerpt>,
+    progress: Option<Excerpt>,
+    progress_ms: Option<i64>,
+}
+
+#[derive(Debug, Serialize)]
+struct FailureView {
+    cause: Cause,
+    reason: String,
+}
+
+/// Everything that is stored about a task.
+#[derive(Debug, Serialize)]
+pub struct TaskDetails {
+    #[serde(flatten)]
+    row: TaskRow,
+    path: String,
+    trace: String,
+    failed_on: Vec<String>,
+    needs: Vec<String>,
+    limit: Option<String>,
+    schedule_to_start_ms: u64,
+    start_to_close_ms: u64,
+    heartbeat_ms: u64,
+    metadata: Metadata,
+    #[serde(flatten)]
+    relations: Relations,
+}
+
+/// Returns the entries that fit into the size limit, which a foreign record can exceed.
+fn shown_metadata(metadata: &Metadata) -> Metadata {
+    let mut bytes = 0;
+    let fitting = metadata.iter().take_while(|(name, value)| {
+        bytes += name.len() + value.len();
+        bytes <= MAX_METADATA
+    });
+    fitting.map(|(name, value)| (name.clone(), value.clone())).collect()
+}
+
+impl Inspector<'_> {
+    /// Describes one task.
+    ///
+    /// # Errors
+    /// Returns `NO_NODE` if the task does not exist, and `NO_AUTH` if the user may not read it.
+    pub fn task(&self, task: &TaskId) -> Result<TaskDetails, Error> {
+        let found = self.locate(task)?;
+        let head = &found.head;
+        Ok(TaskDetails {
+            row: self.row(&found, &self.wait_context(found.place)?, FULL),
+            path: found.path(&self.layout),
+            trace: head
+                .history
+                .last
+                .as_ref()
+                .map(|last| shorten(&last.trace, FULL))
+                .unwrap_or_default(),
+            failed_on: labels(head.history.failed_on.iter().map(String::as_str)),
+            needs: labels(head.options.needs.abilities()),
+            limit: head.options.limit.as_ref().map(ToString::to_string),
+            schedule_to_start_ms: head.options.limits.start,
+            start_to_close_ms: head.options.limits.close,
+            heartbeat_ms: head.options.limits.beat,
+            metadata: shown_metadata(&head.options.metadata),
+            relations: self.relations(&found),
+        })
+    }
+
+    /// Describes a task with at most `max_bytes` of each piece of users' data.
+    pub(super) fn row(
+        &self,
+        found: &FoundTask,
+        context: &WaitContext,
+        max_bytes: usize,
+    ) -> TaskRow {
+        let head = &found.head;
+        let excerpt = |data: &Bytes| Excerpt::new(data, max_bytes);
+        let progress = self.progress(found);
+        TaskRow {
+            id: found.id.to_string(),
+            state: found.state().as_str(),
+            job_state: self.standing(found).state(),
+            function: label(found.function()),
+            key: label(&head.options.key),
+            attempt: head.attempt,
+            max_attempts: head.options.max.filter(|max| *max != UNLIMITED_ATTEMPTS),
+            priority: found.result.is_none().then_some(head.options.priority),
+            worker: label(&found.worker),
+            submitted_ms: head.history.submitted,
+            due_ms: found.due_ms(),
+            started_ms: head.history.started,
+            ended_ms: found.ended_ms,
+            wait: self.wait_reason(found, context),
+            failure: head.history.last.as_ref().map(|last| FailureView {
+                cause: last.cause,
+                reason: shorten(&last.reason, max_bytes),
+            }),
+            payload: (found.shown_payload())
+                .map(|(prefix, bytes)| Excerpt::of_prefix(&prefix, bytes, max_bytes)),
+            result: found.result.as_ref().map(excerpt),
+            progress: progress.as_ref().map(|(_, data)| excerpt(data)),
+            progress_ms: progress.map(|(report, _)| report.at),
+        }
+    }
+
+    /// Returns the latest progress report of the current attempt, if the user may read it.
+    fn progress(&self, found: &FoundTask) -> Option<(ProgressHead, Bytes)> {
+        if found.place != TaskState::Assigned {
+            return None;
+        }
+        let znode = self.tree.get(&self.layout.progress_of(&found.id)).ok()??;
+        let report = decode::<ProgressHead>(&znode.data).ok();
+        report.filter(|(report, _)| report.attempt == found.head.attempt)
+    }
+
+    pub(super) fn locate(&self, task: &TaskId) -> Result<FoundTask, Error> {
+        let layout = &self.layout;
+        // A task only moves backwards by entering `tasks`, which changes this zxid.
+        let last_change = || self.tree.get(&layout.tasks()).ok()?.map(|it| it.stat.pzxid);
+        for _ in 0..MAX_SEARCHES {
+            let before = last_change();
+            let workers = self.all_children(&layout.assign())?.into_iter();
+            let assignments = workers
+                .map(|(worker, _)| (TaskState::Assigned, layout.assignment(&worker, task), worker));
+            // The locations are visited in the order in which a task moves through them.
+            let locations = [(TaskState::Waiting, layout.task(task), String::new())]
+                .into_iter()
+                .chain(assignments)
+                .chain([(TaskState::Done, layout.result(task), String::new())])
+                .chain([(TaskState::Dead, layout.dead_letter(task), String::new())]);
+            for (state, path, worker) in locations {
+                if let Some(znode) = self.tree.get(&path)? {
+                    return Ok(FoundTask::new(task.clone(), state, worker, znode.data, znode.stat));
+                }
+            }
+            if last_change() == before {
+                let message = format!(
+                    "job {task} does not exist; it was never submitted, was retried under a new \
+                     ID, or has been deleted"
+                );
+                return Err(Error::new(ErrorCode::NoNode, message));
+            }
+        }
+        let message = format!("cannot find job {task}, because the queue keeps changing");
+        Err(Error::new(ErrorCode::ConnectionLoss, message))
+    }
+}

@@ -1,0 +1,143 @@
+//! Describes the inputs of a task and the tasks that depend on it.
+
+use bytes::Bytes;
+use serde::Serialize;
+
+use crate::tasks::inspect::excerpt::label;
+use crate::tasks::inspect::{BATCH, Inspector};
+use crate::tasks::model::state::JobState;
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::links::Links;
+
+/// The maximum number of inputs, and of dependents, that are shown.
+const MAX_SHOWN: usize = 50;
+/// The maximum number of tasks under one parent znode that a search for dependents examines.
+const MAX_EXAMINED: usize = 20_000;
+
+/// The place of a task in a workflow. A result stores no links, so a task that is done lists no
+/// inputs, and its inputs do not list it as a dependent.
+#[derive(Debug, Serialize)]
+pub(in crate::tasks::inspect) struct Relations {
+    input_count: usize,
+    inputs_done: usize,
+    /// The first inputs, starting with those that are not done.
+    inputs: Vec<RelatedTask>,
+    /// The task whose output the handler has returned.
+    forward: Option<RelatedTask>,
+    /// The newest dependents in each state.
+    dependents: Vec<RelatedTask>,
+    /// Whether there may be further dependents.
+    has_more_dependents: bool,
+    on_failure: String,
+    /// Whether the task has inputs, or had some before it was done.
+    has_inputs: bool,
+}
+
+/// A task that another one is linked to.
+#[derive(Debug, Default, Serialize)]
+pub struct RelatedTask {
+    id: String,
+    function: String,
+    /// The kind of record, or `None` if the task does not exist or the user may not read it.
+    state: Option<&'static str>,
+    job_state: Option<JobState>,
+}
+
+impl Inspector<'_> {
+    pub(in crate::tasks::inspect) fn relations(&self, task: &FoundTask) -> Relations {
+        let links = &task.head.options.links;
+        let (done, pending) = (links.inputs().into_iter())
+            .partition::<Vec<_>, _>(|it| self.has_marker(&self.layout.result(&it.expand())));
+        let (dependents, has_more_dependents) = self.dependents(&task.id);
+        Relations {
+            input_count: done.len() + pending.len(),
+            inputs_done: done.len(),
+            inputs: pending
+                .iter()
+                .chain(&done)
+                .take(MAX_SHOWN)
+                .map(|it| self.related(*it))
+                .collect(),
+            forward: links.forward().map(|it| self.related(it)),
+            dependents,
+            has_more_dependents,
+            on_failure: label(links.on_failure()),
+            has_inputs: links.has_dependencies() || task.former_dependencies().next().is_some(),
+        }
+    }
+
+    pub(in crate::tasks::inspect) fn describe_related(&self, task: &FoundTask) -> RelatedTask {
+        RelatedTask {
+            id: task.id.to_string(),
+            function: label(task.function()),
+            state: Some(task.place.as_str()),
+            job_state: Some(self.standing(task).state()),
+        }
+    }
+
+    fn related(&self, task: CompactId) -> RelatedTask {
+        let id = task.expand();
+        match self.locate(&id) {
+            Ok(found) => self.describe_related(&found),
+            Err(_) => RelatedTask { id: id.to_string(), ..RelatedTask::default() },
+        }
+    }
+
+    /// Searches for the tasks that name `task`, because no index lists them. Also returns whether
+    /// the search has stopped early.
+    fn dependents(&self, task: &TaskId) -> (Vec<RelatedTask>, bool) {
+        let layout = &self.layout;
+        let workers = self.all_children(&layout.assign()).unwrap_or_default().into_iter();
+        let parents = [(TaskState::Waiting, layout.tasks(), String::new())]
+            .into_iter()
+            .chain(workers.map(|(it, _)| (TaskState::Assigned, layout.assignments(&it), it)))
+            .chain([(TaskState::Dead, layout.dead(), String::new())]);
+        let (mut found, mut has_more, wanted) = (Vec::new(), false, CompactId::of(task));
+        for (state, parent, worker) in parents {
+            let (mut after, mut examined) = (None::<String>, 0);
+            while examined < MAX_EXAMINED {
+                let batch = self.tree.children(&parent, after.as_deref(), true, BATCH);
+                let batch = batch.unwrap_or_default();
+                let Some((last, _)) = batch.last() else { break };
+                (after, examined) = (Some(last.clone()), examined + batch.len());
+                for (name, znode) in batch {
+                    let znode = znode.filter(|znode| Links::may_be_in(&znode.data));
+                    let Some((znode, id)) = znode.zip(TaskId::parse(&name)) else { continue };
+                    let other = FoundTask::new(id, state, worker.clone(), znode.data, znode.stat);
+                    if wanted.is_some_and(|wanted| other.dependencies().contains(&wanted)) {
+                        if found.len() == MAX_SHOWN {
+                            return (found, true);
+                        }
+                        found.push(self.describe_related(&other));
+                    }
+                }
+            }
+            has_more |= examined >= MAX_EXAMINED;
+        }
+        (found, has_more)
+    }
+}
+
+impl FoundTask {
+    /// Returns the payload with a description in place of each `null` that stands for an input,
+    /// and its size.
+    pub(in crate::tasks::inspect) fn shown_payload(&self) -> Option<(Bytes, usize)> {
+        let (payload, placeholders) =
+            (&self.payload.as_ref()?.0, self.head.options.links.placeholders());
+        if placeholders.is_empty() {
+            return self.payload.clone();
+        }
+        let (mut shown, mut copied) = (Vec::new(), 0);
+        for (at, input) in placeholders {
+            let Some(before) = payload.get(copied..*at) else { break };
+            shown.extend_from_slice(before);
+            shown.extend_from_slice(format!("\"<output of {}>\"", input.expand()).as_bytes());
+            copied = at + "null".len();
+        }
+        shown.extend_from_slice(payload.get(copied..).unwrap_or_default());
+        let bytes = shown.len();
+        Some((shown.into(), bytes))
+    }
+}

@@ -1,0 +1,143 @@
+//! Submits tasks to a queue in memory.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use pinfold_client::Error;
+
+use super::{Agenda, MemoryQueue, Step};
+use crate::base::payload::MAX_PAYLOAD;
+use crate::base::session::invalid_argument;
+use crate::tasks::handles::batch::{CallOrder, JobBatch};
+use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
+use crate::tasks::operations::inputs::missing_input;
+use crate::tasks::operations::submission::{
+    SubmittedTask, check_payload_of_batch, is_first_attempt,
+};
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
+
+/// A valid batch whose tasks have not all been stored.
+#[derive(Debug)]
+pub(super) struct PendingBatch {
+    unstored: VecDeque<NewTask>,
+    stored: Vec<SubmittedTask>,
+    order: CallOrder,
+}
+
+#[derive(Debug)]
+pub(super) struct NewTask {
+    pub(super) head: TaskHead,
+    pub(super) payload: Bytes,
+    pub(super) policy: KeyPolicy,
+}
+
+impl MemoryQueue {
+    /// Accepts or rejects a batch as a whole. Its tasks are stored as the caller takes its steps.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` like [`crate::TaskQueue::submit_batch_with`].
+    pub fn submit(&self, agenda: &mut Agenda, batch: JobBatch) -> Result<(), Error> {
+        let JobBatch { tasks, order, .. } = batch;
+        let (count, mut unstored) = (tasks.len(), VecDeque::new());
+        for (index, (payload, options)) in tasks.into_iter().enumerate() {
+            let policy = options.key_policy()?;
+            let mut head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;
+            let holder = options.key.as_ref().and_then(|key| self.name_of(self.holder(key)?));
+            holder.iter().try_for_each(|holder| head.options.check_key_holder(holder))?;
+            let is_repeated = self.receipts.contains_key(&head.id) || holder.is_some();
+            let mut inputs = head.awaited().into_iter().filter(|_| !is_repeated);
+            let outputs = head.options.links.outputs();
+            let is_missing = |input: &CompactId| {
+                let is_enough = self.expired.contains(&input.expand()) && !outputs.contains(input);
+                !is_enough && self.record(&input.expand()).is_none()
+            };
+            if let Some(input) = inputs.find(is_missing) {
+                return Err(invalid_argument(missing_input(input)).with_path(self.layout.root()));
+            }
+            let mut expired = head.options.links.inputs();
+            expired.retain(|input| self.expired.contains(&input.expand()));
+            head.options.links = head.options.links.without_after(&expired);
+            check_payload_of_batch(&self.layout, (index, count), &payload, MAX_PAYLOAD)?;
+            unstored.push_back(NewTask { head, payload, policy });
+        }
+        agenda.batch = Some(PendingBatch { unstored, stored: Vec::new(), order });
+        Ok(())
+    }
+
+    /// Submits the next task of `batch`, or reports the IDs if none is left.
+    pub(super) fn continue_batch(&mut self, agenda: &mut Agenda, mut batch: PendingBatch) {
+        let Some(new) = batch.unstored.pop_front() else {
+            let tasks = batch.order.task_of_each_call(batch.stored).into_iter();
+            let (tasks, existed) = tasks.map(|it| (it.id.to_string(), it.existed)).unzip();
+            return agenda.changes.push_back(Step::Submitted { tasks, existed });
+        };
+        let call = batch.order.call_of(batch.stored.len());
+        let receipt = new.head.id.clone();
+        let known = self.receipts.get(&receipt).cloned().map(SubmittedTask::found);
+        let task = known.unwrap_or_else(|| self.submit_one(agenda, new, Some(call)));
+        self.receipts.extend((!receipt.is_empty()).then(|| (receipt, task.id.clone())));
+        self.follow_dependencies(agenda);
+        batch.stored.push(task);
+        agenda.batch = Some(batch);
+    }
+
+    /// Applies the policy of a task's key. `call` is the task's position in the caller's batch.
+    pub(super) fn submit_one(
+        &mut self,
+        agenda: &mut Agenda,
+        new: NewTask,
+        call: Option<usize>,
+    ) -> SubmittedTask {
+        let NewTask { mut head, payload, policy } = new;
+        let key = Some(head.options.key.clone()).filter(|key| !key.is_empty());
+        head.history.submitted = self.now_ms;
+        let holder = key.as_ref().and_then(|key| self.holder(key)).cloned();
+        let task = match holder.map(|task| (policy.decide(self.stage_of(&task)), task)) {
+            Some((KeyDecision::Keep, task)) => return SubmittedTask::found(task),
+            Some((KeyDecision::Replace, task)) => SubmittedTask::found(task),
+            Some((KeyDecision::TakeOver, _)) | None => SubmittedTask::created(self.new_id()),
+        };
+        self.keys.extend(key.map(|key| (key, task.id.clone())));
+        self.store(agenda, &task.id, (&head, &payload), call);
+        task
+    }
+
+    /// Returns the task that has `key`.
+    pub(super) fn holder(&self, key: &str) -> Option<&TaskId> {
+        self.keys.get(key).filter(|task| self.tasks.contains_key(*task))
+    }
+
+    fn stage_of(&self, holder: &TaskId) -> HolderStage {
+        match self.waiting_task(holder) {
+            Some((head, _)) if is_first_attempt(&head) => HolderStage::Unstarted,
+            _ if self.is_finished(holder) => HolderStage::Finished,
+            _ => HolderStage::Started,
+        }
+    }
+
+    fn new_id(&mut self) -> TaskId {
+        self.created += 1;
+        TaskId::parse(&format!("t-{:010}", self.created - 1)).expect("digits form a valid task ID")
+    }
+
+    /// Creates or replaces a waiting task. `call` is its position in the caller's batch.
+    fn store(
+        &mut self,
+        agenda: &mut Agenda,
+        task: &TaskId,
+        (head, payload): (&TaskHead, &Bytes),
+        call: Option<usize>,
+    ) {
+        self.write(agenda, task, create_task_ops(self.layout.task(task), head, payload));
+        let (payload, pending) = self.with_available_results(head, payload);
+        agenda.changes.push_back(Step::Stored {
+            task: task.to_string(),
+            name: self.name_of(task).unwrap_or_default(),
+            call,
+            metadata: head.options.metadata.clone(),
+            pending: pending.into_iter().map(|input| input.expand().to_string()).collect(),
+            payload,
+        });
+    }
+}

@@ -1,0 +1,129 @@
+//! Describes the tasks of a queue in memory, in the types that a real queue returns.
+
+use pinfold_client::{Error, Stat};
+
+use super::MemoryQueue;
+use crate::tasks::handles::results::parse_result;
+use crate::tasks::inspect::{JobCounts, JobFilter, JobView, KeyedTask};
+use crate::tasks::layout::RecordKind;
+use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
+use crate::tasks::model::task::FoundTask;
+use crate::tasks::model::waiting::{Restrictions, WaitReason, Workforce, explain};
+use crate::tasks::operations::locate::Location;
+use crate::{
+    Cause, DeadLetter, FunctionControl, FunctionLimit, TaskId, TaskProgress, TaskResult, TaskStatus,
+};
+
+impl MemoryQueue {
+    /// Returns the name of a task's function, or `None` if the task does not exist.
+    pub fn name_of(&self, task: &TaskId) -> Option<String> {
+        Some(self.found(task)?.function().to_owned())
+    }
+
+    /// Returns the status of a task like [`crate::TaskQueue::status`].
+    pub fn status(&self, task: &TaskId) -> Option<TaskStatus> {
+        let found = self.found(task)?;
+        let wait = self.wait_reason(&found, self.standing(&found));
+        Some(TaskStatus::new(found, wait))
+    }
+
+    /// Returns the outcome of a finished task like [`crate::TaskQueue::result_with_cause`].
+    pub fn result(&self, task: &TaskId) -> Option<(TaskResult, Option<Cause>)> {
+        match self.record(task)? {
+            Location::Done(data, _) => Some(parse_result(task.clone(), RecordKind::Done, data)),
+            Location::Dead(data, _) => Some(parse_result(task.clone(), RecordKind::Dead, data)),
+            _ => None,
+        }
+    }
+
+    /// Returns the dead letter of a task, if it has one.
+    pub fn dead_letter(&self, task: &TaskId) -> Option<DeadLetter> {
+        Some(self.dead_task(task)?.into_letter())
+    }
+
+    /// Returns the latest progress report of an unfinished task.
+    pub fn last_progress(&self, task: &TaskId) -> Option<TaskProgress> {
+        self.tasks.get(task)?.progress.clone()
+    }
+
+    /// Describes the task that has `key` like [`KeyedTask::find`].
+    pub fn find(&self, key: &str) -> Option<KeyedTask> {
+        let found = self.found(self.holder(key)?)?;
+        let standing = self.standing(&found);
+        Some(KeyedTask::new(found, standing))
+    }
+
+    /// Describes a job like [`crate::tasks::inspect::JobReader::job`].
+    pub fn job(&self, task: &TaskId) -> Option<JobView> {
+        let found = self.found(task)?;
+        let standing = self.standing(&found);
+        let wait = self.wait_reason(&found, standing);
+        Some(JobView::new(found, standing).waiting_for(wait))
+    }
+
+    /// Returns a page of jobs like [`crate::tasks::inspect::JobReader::jobs`].
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if the limit is out of range.
+    pub fn jobs(&self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
+        let (mut jobs, numbers) = (self.select(&filter.selection()), filter.numbers());
+        jobs.retain(|(job, _)| numbers.contains(&job.id.sequence()));
+        if filter.is_descending {
+            jobs.reverse();
+        }
+        let jobs = jobs.into_iter().map(|(job, standing)| JobView::new(job, standing));
+        Ok(jobs.take(filter.page_len()?).collect())
+    }
+
+    /// Counts the jobs in each state.
+    pub fn counts(&self) -> JobCounts {
+        let jobs = self.tasks.keys().filter_map(|task| self.found(task));
+        JobCounts::of(jobs.map(|found| self.standing(&found).state()), self.is_paused)
+    }
+
+    pub(super) fn found(&self, task: &TaskId) -> Option<FoundTask> {
+        Some(self.record(task)?.clone().decode(task.clone()))
+    }
+
+    pub(super) fn standing(&self, found: &FoundTask) -> Standing {
+        let mut inputs = Inputs::default();
+        for input in found.head.awaited() {
+            match self.record(&input.expand()) {
+                Some(Location::Done(_, stat)) => inputs.add(input, Some(stat)),
+                None if found.head.options.links.only_follows(input) => {
+                    inputs.add(input, Some(&Stat::default()));
+                }
+                Some(Location::Dead(_, stat))
+                    if found.head.options.links.accepts_failure_of(input) =>
+                {
+                    inputs.add(input, Some(stat));
+                }
+                _ => inputs.add(input, None),
+            }
+        }
+        // The callers count as one worker, which has always been registered.
+        let holder = Holder { registered: Some(i64::MIN), ..Holder::default() };
+        classify(found, &Facts { now_ms: self.now_ms, inputs, holder: Some(&holder) })
+    }
+
+    fn wait_reason(&self, found: &FoundTask, standing: Standing) -> Option<WaitReason> {
+        let workforce = Workforce { is_paused: self.is_paused, ..Workforce::default() };
+        let is_paused = self.paused_functions.contains(found.function());
+        let control = FunctionControl::new(is_paused, FunctionLimit::new());
+        let restrictions = Restrictions { control, ..Restrictions::default() };
+        let real_reason = |it| explain(&found.head, it, &workforce, &restrictions);
+        match standing {
+            Standing::Delayed { .. } | Standing::Due { .. } if is_paused => {
+                real_reason(Standing::Due { since_ms: self.now_ms })
+            }
+            Standing::Delayed { .. } | Standing::Due { .. } => {
+                match self.obstacle(&found.id, &found.head) {
+                    Some(obstacle) => Some(WaitReason::expected(obstacle)),
+                    None if self.is_paused => real_reason(Standing::Due { since_ms: self.now_ms }),
+                    None => None,
+                }
+            }
+            _ => real_reason(standing),
+        }
+    }
+}

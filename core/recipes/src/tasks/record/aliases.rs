@@ -1,0 +1,51 @@
+//! The former names of an App's tasks, which let an operator name a task once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::base::payload::{decode, encode};
+
+/// The record of the znode `aliases`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Aliases {
+    /// The current name for each former one.
+    #[serde(default)]
+    renamed: BTreeMap<String, String>,
+    #[serde(flatten)]
+    unknown: Map<String, Value>,
+}
+
+impl Aliases {
+    /// Decodes the record. An invalid one has no aliases.
+    pub(crate) fn decode(data: &Bytes) -> Aliases {
+        decode(data).map(|(aliases, _)| aliases).unwrap_or_default()
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        encode(self, b"")
+    }
+
+    /// Returns the record after a worker that runs `tasks` has declared `renamed` for them.
+    pub(crate) fn declaring(&self, tasks: &[String], renamed: &BTreeMap<String, String>) -> Self {
+        let mut declared = self.clone();
+        declared.renamed.retain(|old, new| !tasks.contains(old) && !tasks.contains(new));
+        declared.renamed.extend(renamed.clone());
+        declared
+    }
+
+    /// Returns the name that the task has now.
+    pub fn current_name<'a>(&'a self, name: &'a str) -> &'a str {
+        self.renamed.get(name).map_or(name, String::as_str)
+    }
+
+    /// Returns the current and the former names of the tasks that have one of `names`.
+    pub fn names_of<'a>(&'a self, names: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+        let current: BTreeSet<_> = names.into_iter().map(|name| self.current_name(name)).collect();
+        let former = self.renamed.iter().filter(|(_, new)| current.contains(new.as_str()));
+        let former = former.map(|(old, _)| old.clone());
+        current.iter().map(|name| (*name).to_owned()).chain(former).collect()
+    }
+}
