@@ -223,6 +223,8 @@ export interface NativeOutboxTable {
   insert(args: unknown[], maxRequestBytes: number | undefined): NativeStatement | NativeError;
   /** Returns the statement for a request of the relay. */
   statement(request: string): NativeStatement | NativeError;
+  /** Returns the statements that precede a request in a transaction of the relay's own. */
+  prelude(limitMs: number): string[];
   statsStatement(): NativeStatement;
   stats(answer: string): { rows: number; failed: number; oldestAgeMs?: number };
   /** Returns a message with the remedy if `error` says that the table does not exist. */

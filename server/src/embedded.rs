@@ -141,6 +141,7 @@ impl Builder {
             // Keep the log in the temporary directory too. Deleting the directory then also deletes
             // the log.
             self.config.storage.log_dir = None;
+            self.config.property("property", "pinfold.temporary", "true")?;
         }
         let mut server = Server::launch(self.config, Arc::default())?;
         server.temporary = temporary;

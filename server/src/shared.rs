@@ -161,6 +161,7 @@ impl Shared {
             limits: &self.config.limits,
             statistics: &self.statistics,
             clock: self.clock,
+            is_temporary: self.settings.is_temporary,
         }
     }
 

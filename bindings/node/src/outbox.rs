@@ -76,6 +76,12 @@ impl NativeOutboxTable {
         reply(|| outbox::statement(&self.inner, &request))
     }
 
+    /// Returns the statements that precede a request in a transaction of the relay's own.
+    #[napi]
+    pub fn prelude(&self, limit_ms: u32) -> Vec<String> {
+        self.inner.prelude(limit_ms.into())
+    }
+
     /// Returns the statement that counts the rows.
     #[napi]
     pub fn stats_statement(&self) -> NativeStatement {

@@ -61,6 +61,10 @@ impl OutboxTable {
         convert(py, raise(py, outbox::statement(&self.0, request))?)
     }
 
+    fn prelude(&self, limit_ms: u64) -> Vec<String> {
+        self.0.prelude(limit_ms)
+    }
+
     fn find_statement<'py>(&self, py: Python<'py>, ids: Vec<String>) -> PyResult<Sql<'py>> {
         convert(py, self.0.statement(&Query::Find(ids)))
     }

@@ -1,6 +1,7 @@
 //! The [`Client`] handle and its request methods.
 
 mod builder;
+pub(crate) mod capabilities;
 mod convert;
 pub(crate) mod inherited_acl;
 mod range;

@@ -1,3 +1,5 @@
 //! The exports that only Pinfold's own crates use. They can change with any release.
 
+pub use crate::client::capabilities::has_capability;
 pub use crate::client::inherited_acl::{InheritedAcl, has_default_acl};
+pub use pinfold_proto::internal::TEMPORARY;

@@ -5,6 +5,7 @@
 //! The tests in this module verify that.
 
 use bytes::{Bytes, BytesMut};
+use pinfold_proto::internal::LIST_CAPABILITIES;
 use pinfold_proto::records::{
     ChildRange, Create2Response, CreateResponse, GetAclResponse, GetAllChildrenNumberResponse,
     GetChildren2Response, GetEphemeralsResponse, RequestHeader, StatResponse, WATCH_WITH_DATA,
@@ -35,6 +36,8 @@ pub(crate) enum ReplyKind {
     Data,
     Stat,
     Children,
+    /// The response to an [`Extension`], which the caller receives as data and decodes itself.
+    Body,
     Acl,
     Synced,
     Multi,
@@ -182,16 +185,34 @@ fn encode_read(out: &mut BytesMut, xid: i32, chroot: &str, request: &Request) ->
     }
 }
 
-/// Appends a request for a part of a node's children, and returns how to decode its response.
-pub(crate) fn encode_child_range(
+/// One of Pinfold's additions to a read. Other servers ignore it.
+#[derive(Debug)]
+pub(crate) enum Extension {
+    /// Asks for a part of a node's children.
+    Range(ChildRange),
+    /// Asks for the server's capabilities.
+    Capabilities,
+}
+
+/// Appends a read of `path` with an extension, and returns how to decode its response.
+pub(crate) fn encode_extended(
     out: &mut BytesMut,
     xid: i32,
     chroot: &str,
     path: &str,
-    range: &ChildRange,
+    extension: &Extension,
 ) -> ReplyKind {
-    put(out, xid, OpCode::GetChildren2, &(&*to_server(chroot, path), false, range));
-    ReplyKind::Children
+    let read = (&*to_server(chroot, path), false);
+    match extension {
+        Extension::Range(range) => {
+            put(out, xid, OpCode::GetChildren2, &(read, range));
+            ReplyKind::Children
+        }
+        Extension::Capabilities => {
+            put(out, xid, OpCode::Exists, &(read, LIST_CAPABILITIES));
+            ReplyKind::Body
+        }
+    }
 }
 
 /// Appends a request like [`encode`], and asks for data in the events of the watch that it sets.
@@ -324,6 +345,7 @@ pub(crate) fn decode(
             let WhoAmIResponse { client_info } = jute::from_bytes(body)?;
             Response::Identities(client_info)
         }
+        ReplyKind::Body => Response::Data { data: Some(body.clone()), stat: Stat::default() },
         ReplyKind::Deleted => Response::Deleted,
         ReplyKind::Synced => Response::Synced,
         ReplyKind::Done => Response::Done,

@@ -3,3 +3,5 @@
 #[cfg(feature = "pem")]
 pub use crate::keystore::certificate::CertificateFacts;
 pub use crate::text::decode_text;
+
+pub use crate::capability::{LIST_CAPABILITIES, TEMPORARY};

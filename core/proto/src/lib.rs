@@ -11,6 +11,7 @@
 //! - `security`: Enables all of the above.
 
 pub mod acl;
+mod capability;
 pub mod configuration;
 pub mod create_mode;
 #[cfg(feature = "sasl")]

@@ -124,7 +124,7 @@ const MAX_NAME_BYTES = 255;
 const [PAGE, MAX_PAGE] = [100, 1_000];
 const QUERY_NAMES = { state: 1, task: 1, after: 1, limit: 1, newestFirst: 1, signal: 1 };
 const { renewSession: _renewSession, ...CLIENT_NAMES } = CLIENT_DEFAULTS;
-const RETENTION_NAMES = { keepResultsMs: 1, keepFailedMs: 1, maxResults: 1 };
+const RETENTION_NAMES = { keepResultsMs: 1, keepFailedMs: 1, maxResults: 1, maxReceipts: 1 };
 const APP_NAMES = {
   ...CLIENT_NAMES,
   ...RETENTION_NAMES,
@@ -175,12 +175,17 @@ export class App {
       throw argument.invalid(`root must be a path such as "/shop", not ${JSON.stringify(root)}`);
     }
     const given = argument.options("options", options, APP_NAMES);
-    const { keepResultsMs, keepFailedMs, maxResults, taskDefaults, ...others } = given;
+    const { keepResultsMs, keepFailedMs, maxResults, maxReceipts, taskDefaults, ...others } = given;
     const { hosts, abilities, maxWaiting = 0, submitTimeoutMs, serializer, ...client } = others;
     if (hosts !== undefined) argument.text("options.hosts", hosts);
     // A child of `pinfold work` passes these options on without opening a client.
     optionFields("", client);
-    const [retention, periods] = checkRetention({ keepResultsMs, keepFailedMs, maxResults });
+    const [retention, periods] = checkRetention({
+      keepResultsMs,
+      keepFailedMs,
+      maxResults,
+      maxReceipts,
+    });
     this.#retention = retention;
     this.root = root;
     this.connection = new Connection(root, { hosts, client }, periods);

@@ -12,6 +12,8 @@ export interface RetentionOptions {
   readonly keepFailedMs?: number | undefined;
   /** The number of results above which the oldest are deleted. Default: 0, or no limit. */
   readonly maxResults?: number | undefined;
+  /** The number of outbox receipts above which the oldest are removed early. Default: 200,000. */
+  readonly maxReceipts?: number | undefined;
 }
 
 /** @internal The limits that an App's masters enforce, by their names in the core. */
@@ -19,6 +21,7 @@ export interface Retention {
   readonly keep_results_ms: number;
   readonly keep_failed_ms: number;
   readonly max_results: number;
+  readonly max_receipts: number;
 }
 
 /**
@@ -34,6 +37,7 @@ export function checkRetention(options: RetentionOptions): [Retention, number[] 
     keep_results_ms: convert("keepResultsMs", argument.int64),
     keep_failed_ms: convert("keepFailedMs", argument.int64),
     max_results: convert("maxResults", argument.uint32),
+    max_receipts: convert("maxReceipts", argument.uint32),
   });
   const { expected, ...limits } = JSON.parse(
     checked("options.", () => native.NativeTemplates.retention(given)),

@@ -38,7 +38,7 @@ export async function startWorker(
   const leave = await (handlesSignals ? enterUntilSignal(hooks) : hooks.enterLifespans());
   try {
     const worker = await register(client, manifest, options);
-    const relays = manifest.outboxes.map((outbox) => startRelay(client, manifest.root, outbox));
+    const relays = manifest.outboxes.map((outbox) => startRelay(client, manifest, outbox));
     // A lifespan may close the database, so the relays stop first.
     const stopRelays = (): Promise<unknown> => Promise.all(relays.map((stop) => stop()));
     return { worker, ended: worker.ended.finally(stopRelays).finally(leave) };

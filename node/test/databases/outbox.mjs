@@ -29,6 +29,11 @@ const DRIVERS = {
     const client = new Sqlite(":memory:");
     return { database: client, client, sql: wrap(client).query, close: () => client.close() };
   },
+  async "a query method on a shared connection to SQLite"() {
+    const sqlite = new Sqlite(":memory:");
+    const client = wrap(sqlite);
+    return { database: client, client, sql: client.query, close: () => sqlite.close() };
+  },
   async "a query method on SQLite"() {
     const both = [0, 1].map(() => new Sqlite(join(directory, `${count}.db`)));
     both[0].pragma("journal_mode = WAL");

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import multiprocessing
 import socket
 import sqlite3
@@ -10,7 +11,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -23,6 +24,8 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 import pinfold
 from pinfold.opentelemetry import instrument
 from pinfold.testing import eager, recording
+
+VIEWS = "SELECT name FROM sqlite_master WHERE type = 'view'"
 
 
 class Shop:
@@ -83,6 +86,56 @@ def test_caller_relays_only_what_has_committed(shop: Shop) -> None:
         assert shop.stored() == []
     until(lambda: shop.outbox.stats().rows == 0)
     assert shop.stored() == ["first", "last"]
+
+
+def test_temporary_server_leaves_the_rows_of_permanent_ones(
+    shop: Shop, cut_off: Shop, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    with (
+        pinfold.Server(data_dir=tmp_path / "data") as server,
+        closing(Shop(tmp_path / "shop.db", server.address)) as real,
+    ):
+        with real.app.worker():
+            until(lambda: shop.database.execute(VIEWS).fetchall())
+        with cut_off.database:
+            cut_off.note.submit_in(cut_off.database, 1)
+        with shop.app.worker():
+            until(lambda: "this server is temporary" in caplog.text)
+        with real.app.worker():
+            until(lambda: real.ran == [1])
+    assert shop.stored() == []
+
+
+def test_time_in_the_table_counts_towards_the_start_deadline(shop: Shop, cut_off: Shop) -> None:
+    with cut_off.database:
+        cut_off.note.options(schedule_to_start=60).submit_in(cut_off.database, "late")
+        cut_off.note.options(schedule_to_start=60, delay=30).submit_in(cut_off.database, "in time")
+        cut_off.database.execute("UPDATE pinfold_outbox SET created_ms = created_ms - 61000")
+    with shop.app.worker():
+        until(lambda: shop.ran and shop.app.jobs("failed"))
+        [late] = shop.app.jobs("failed")
+        assert (shop.ran, late.cause) == (["in time"], "deadline")
+        assert shop.app.job(late.id).retry()
+        until(lambda: shop.ran == ["in time", "late"])
+
+
+def test_receipts_make_room_when_another_app_fills_the_server(tmp_path: Path) -> None:
+    with (
+        pinfold.Server(properties={"pinfold.dataBytes": str(1 << 20)}) as server,
+        closing(Shop(tmp_path / "shop.db", server.address)) as shop,
+        pinfold.Client(server.address) as client,
+    ):
+        shop.outbox.create_table()
+        with shop.database:
+            for value in range(200):
+                shop.note.submit_in(shop.database, value)
+        with shop.app.worker():
+            until(lambda: len(shop.ran) == 200 and shop.outbox.stats().rows == 0)
+        with suppress(pinfold.QuotaExceededError):
+            for number in itertools.count():
+                client.create(f"/filler-{number}", bytes(2_000))
+        with shop.app.worker():
+            until(lambda: client.get_all_children_number("/shop/outbox/receipts") < 110)
 
 
 def test_row_commits_at_once_in_autocommit_mode(shop: Shop) -> None:
@@ -237,9 +290,7 @@ async def test_async_form_rejects_a_blocking_connection(shop: Shop) -> None:
 
 
 def test_invalid_outbox_is_rejected(shop: Shop) -> None:
-    async def connect() -> None: ...
-
-    for database in (shop.database, "shop.db", connect):
+    for database in (shop.database, "shop.db"):
         with pytest.raises(TypeError, match="outbox"):
             shop.app.outbox(database)
     with pytest.raises(pinfold.InvalidArgumentError, match="table"):

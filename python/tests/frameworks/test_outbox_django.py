@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import itertools
 from collections.abc import Callable, Iterator
@@ -140,8 +141,18 @@ def test_row_goes_to_the_database_with_the_transaction(
         second = tasks.echo.enqueue("second")
         with transaction.atomic():
             first = tasks.echo.enqueue("first")
-            assert (count_rows("default", app), count_rows(alias, app)) == (1, 1)
             app.close()
+        # The row joins the last transaction that is open.
+        assert (count_rows("default", app), count_rows(alias, app)) == (0, 2)
+        with transaction.atomic():
+            tasks.echo.enqueue("rolled back in the inner database")
+            transaction.set_rollback(True)
+        assert count_rows(alias, app) == 2
+        app.close()
+    transaction.set_autocommit(False, "other")
+    manual = tasks.echo.enqueue("rolled back by hand in a database without an outbox")
+    transaction.rollback("other")
+    transaction.set_autocommit(True, "other")
     with transaction.atomic("other"):
         unlisted = tasks.echo.enqueue("rolled back in a database without an outbox")
         with pytest.raises(RuntimeError, match="no outbox in this database"):
@@ -152,8 +163,36 @@ def test_row_goes_to_the_database_with_the_transaction(
     with app.worker():
         for result in (first, second, later):
             until(lambda result=result: result.refresh() or result.is_finished)
-    with pytest.raises(TaskResultDoesNotExist):
-        unlisted.refresh()
+    for result in (unlisted, manual):
+        with pytest.raises(TaskResultDoesNotExist):
+            result.refresh()
+
+
+@pytest.mark.parametrize("alias", ["default"], indirect=True)
+def test_setting_keeps_submit_once(alias: str, configure: Configure) -> None:
+    app = configure([alias])
+    bill = app.remote("bill")
+
+    @app.task(submit_once=True, initial_backoff=0.001)
+    def bill_all() -> None:
+        with transaction.atomic():
+            submit_on_commit(bill, 1)
+        if pinfold.current_task().attempt == 1:
+            raise ConnectionError
+
+    with app.worker():
+        bill_all.submit().result()
+    assert (len(app.jobs(task="bill")), count_rows(alias, app)) == (1, 0)
+
+
+@pytest.mark.parametrize("alias", ["default"], indirect=True)
+def test_coroutine_can_enqueue(alias: str, configure: Configure, until: Until) -> None:
+    async def enqueue() -> Any:
+        return tasks.echo.enqueue("from a coroutine")
+
+    with configure([alias]).worker():
+        result = asyncio.run(enqueue())
+        until(lambda: result.refresh() or result.is_finished)
 
 
 def test_pinfold_work_relays_the_example(configure: Configure, work: Any, until: Until) -> None:

@@ -140,6 +140,9 @@ class Shop:
 def shop(tmp_path: Path) -> Iterator[Shop]:
     with ExitStack() as stack:
         yield Shop(tmp_path, stack)
+    # The other tests relay this table to temporary servers.
+    with psycopg.connect() as connection:
+        connection.execute("DROP VIEW IF EXISTS pinfold_outbox_in_use")
 
 
 @pytest.mark.parametrize(("writer", "reader"), list(itertools.permutations(PROGRAMS)))

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import json
 import os
+import re
 import signal
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -13,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import asyncpg
 import psycopg
 import psycopg2
 import psycopg2.extras
@@ -22,8 +25,10 @@ from databases import Postgres
 from sqlalchemy import Engine, StaticPool, create_engine, event, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
+from sqlalchemy.pool import NullPool
 
 import pinfold
+from pinfold._app.outbox.link import Link
 from pinfold.testing import eager, recording
 
 Until = Callable[[Callable[[], object]], Any]
@@ -282,6 +287,7 @@ def connect_to_mysql() -> Any:
 DRIVERS: dict[str, Callable[[], Any]] = {
     "psycopg": partial(psycopg.connect, row_factory=psycopg.rows.dict_row),
     "psycopg2": partial(psycopg2.connect, "", cursor_factory=psycopg2.extras.RealDictCursor),
+    "raw cursor": partial(psycopg.connect, cursor_factory=psycopg.RawCursor),
     "pymysql": connect_to_mysql,
 }
 
@@ -312,6 +318,70 @@ def test_async_connection_of_psycopg(shop: Shop, until: Until) -> None:
     until(lambda: shop.stored() == [1])
 
 
+def test_connection_of_asyncpg(shop: Shop, until: Until) -> None:
+    async def run() -> None:
+        async with asyncpg.create_pool(min_size=1) as pool, pool.acquire() as connection:
+            with pytest.raises(TypeError, match="submit_in_async"):
+                shop.note.submit_in(connection, "not awaited")
+            await (transaction := connection.transaction()).start()
+            await shop.note.submit_in_async(connection, "rolled back")
+            await transaction.rollback()
+            async with connection.transaction():
+                await shop.note.submit_in_async(connection, TEXT)
+
+    shop.open(asyncpg.connect)
+    asyncio.run(run())
+    with shop.app.worker():
+        until(lambda: shop.ran and shop.is_drained())
+    assert shop.stored() == [TEXT]
+
+
+def test_commit_fails_if_a_submit_was_not_awaited(shop: Shop) -> None:
+    async def run() -> None:
+        async with AsyncSession(create_async_engine("sqlite+aiosqlite://")) as session:
+            with closing(shop.note.submit_in(session, 1)):
+                await session.commit()
+
+    with pytest.raises(RuntimeError, match="was not awaited"):
+        asyncio.run(run())
+
+
+@pytest.mark.parametrize("url", ["mysql+pymysql"], indirect=True)
+def test_relay_ignores_the_isolation_level_of_the_engine(shop: Shop, url: str) -> None:
+    shop.open(engine := create_engine(url, isolation_level="READ UNCOMMITTED", poolclass=NullPool))
+    with engine.connect() as connection:
+        shop.note.submit_in(connection, "uncommitted")
+        assert shop.is_drained()
+
+
+@pytest.mark.parametrize("url", ["postgresql+psycopg", "mysql+pymysql"], indirect=True)
+def test_database_cancels_a_statement_at_its_time_limit(shop: Shop, url: str) -> None:
+    shop.open(engine := create_engine(url, poolclass=NullPool))
+    table = shop.outbox.schema.split("EXISTS ")[1].split(" (\n")[0].replace("%", "%%")
+    with engine.connect() as connection, closing(Link(shop.outbox)) as link:
+        mode = " WRITE" if "mysql" in url else ""
+        connection.exec_driver_sql(f"LOCK TABLE {table}{mode}", ())
+        assert re.search("time", json.loads(link.answer('"count"', 100))["error"])
+
+
+@pytest.mark.parametrize("url", ["postgresql+psycopg", "mysql+pymysql"], indirect=True)
+@pytest.mark.parametrize("query", ['"mark_with_view"', '{"mark_with_row": "ID"}'])
+def test_table_can_be_marked(shop: Shop, url: str, query: str) -> None:
+    shop.open(engine := create_engine(url, poolclass=NullPool))
+    with engine.begin() as connection, closing(Link(shop.outbox)) as link:
+        shop.note.submit_in(connection, 1)
+        shop.app.close()
+        connection.commit()
+
+        def run(request: str) -> Any:
+            return json.loads(link.answer(request, 0))["rows"]
+
+        [[row, *_]] = run('{"list": {"waiting": 0, "limit": 1}}')
+        assert int(run('"count_marks"')[0][0]) == 0
+        run(query.replace("ID", row))
+        assert int(run('"count_marks"')[0][0]) == 1
+
+
 @pytest.mark.parametrize("url", ["postgresql+asyncpg", "postgresql+psycopg2"], indirect=True)
 def test_worker_reconnects_to_the_database(
     shop: Shop, url: str, postgres: Postgres, until: Until
@@ -328,9 +398,8 @@ def test_worker_reconnects_to_the_database(
 
 
 def test_worker_replaces_a_connection_that_hangs(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, until: Until
+    shop: Shop, caplog: pytest.LogCaptureFixture, until: Until
 ) -> None:
-    monkeypatch.setattr("pinfold._app.outbox.timed_link._TIME_LIMIT_SECONDS", 0.5)
     backends: list[int] = []
 
     def connect() -> Any:
@@ -347,20 +416,3 @@ def test_worker_replaces_a_connection_that_hangs(
             shop.app.close()
         until(lambda: shop.ran == [1])
     assert "has not answered" in caplog.text
-
-
-def test_slow_statement_gets_more_time(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch, until: Until
-) -> None:
-    class SlowConnection(psycopg.Connection[Any]):
-        def commit(self) -> None:
-            self.execute("SELECT pg_sleep(0.15)")
-            super().commit()
-
-    monkeypatch.setattr("pinfold._app.outbox.timed_link._TIME_LIMIT_SECONDS", 0.1)
-    shop.open(SlowConnection.connect)
-    with psycopg.connect() as connection:
-        shop.note.submit_in(connection, 1)
-        shop.app.close()
-    with shop.app.worker():
-        until(lambda: shop.ran == [1] and shop.is_drained())

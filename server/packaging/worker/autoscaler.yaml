@@ -5,7 +5,7 @@ metadata:
   name: pinfold-worker
 spec:
   scaleTargetRef: { name: pinfold-worker }
-  # Schedules need a running worker. Without schedules, this can be 0.
+  # Schedules and an outbox need a running worker. Without them, this can be 0.
   minReplicaCount: 1
   maxReplicaCount: 20
   triggers:

@@ -18,6 +18,9 @@ pub(crate) struct Settings {
     /// Whether a directory without data must contain the file `initialize` or `join`
     /// (`pinfold.requireInitialize`). Defaults to `false`.
     pub(crate) requires_initialize: bool,
+    /// Whether the data is deleted when the server stops (`pinfold.temporary`). Defaults to
+    /// `false`.
+    pub(crate) is_temporary: bool,
     /// The limit on the memory of the data, in bytes (`pinfold.dataBytes`). 0 means unlimited, and
     /// the default of `None` derives the limit from the memory that the process may use.
     pub(crate) data_bytes: Option<usize>,
@@ -53,6 +56,7 @@ impl Settings {
         Settings {
             auto_repair: true,
             requires_initialize: false,
+            is_temporary: false,
             data_bytes: None,
             election_timeout: Duration::from_millis(500),
             watch_bytes: None,
@@ -78,6 +82,7 @@ impl Settings {
     pub(super) fn set(&mut self, setting: &Setting) -> Result<bool, ServerError> {
         match setting.name() {
             "pinfold.autoRepair" => self.auto_repair = setting.strict_bool()?,
+            "pinfold.temporary" => self.is_temporary = setting.strict_bool()?,
             "pinfold.requireInitialize" => self.requires_initialize = setting.strict_bool()?,
             "pinfold.dataBytes" => self.data_bytes = Some(setting.bytes(usize::MAX)?),
             "pinfold.electionTimeoutMs" => match setting.number()? {

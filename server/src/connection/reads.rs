@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use pinfold_proto::internal::TEMPORARY;
 use pinfold_proto::records::{
     ClientInfo, ErrorResponse, GetAclResponse, GetAllChildrenNumberResponse, GetChildrenResponse,
     GetDataResponse, GetEphemeralsResponse, SetSaslResponse, SetWatches2, StatResponse,
@@ -30,6 +31,7 @@ pub(crate) struct Reads<'a> {
     pub(crate) limits: &'a Limits,
     pub(crate) statistics: &'a Statistics,
     pub(crate) clock: ServerClock,
+    pub(crate) is_temporary: bool,
 }
 
 impl Reads<'_> {
@@ -112,6 +114,7 @@ impl ReadContext<'_> {
                 self.ok(|out| jute::write(out, &GetEphemeralsResponse { ephemerals }));
             }
             Read::WhoAmI => self.who_am_i(),
+            Read::Capabilities => self.capabilities(),
             Read::SetWatches(request) => {
                 // Clients ignore this error, so close the connection to make them try another
                 // server. A newer zxid would make that server skip the events that they missed.
@@ -138,6 +141,11 @@ impl ReadContext<'_> {
             }
         }
         Ok(())
+    }
+
+    fn capabilities(&self) {
+        let names = Vec::from_iter(self.reads.is_temporary.then_some(TEMPORARY));
+        self.ok(|out| jute::write(out, &(pinfold_proto::Stat::default(), names)));
     }
 
     fn who_am_i(&self) {

@@ -1,6 +1,7 @@
 //! Decodes frames into requests and determines how each request is processed.
 
 use bytes::Bytes;
+use pinfold_proto::internal::LIST_CAPABILITIES;
 use pinfold_proto::jute;
 use pinfold_proto::records::{
     AddWatchRequest, AuthPacket, CheckVersionRequest, CheckWatchesRequest, ChildRange,
@@ -89,6 +90,7 @@ pub(crate) enum Read {
         prefix: String,
     },
     WhoAmI,
+    Capabilities,
     SetWatches(SetWatches2),
     AddWatch {
         path: String,
@@ -433,7 +435,10 @@ fn node_read(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
     Ok(match code {
         OpCode::Exists => {
             let (ExistsRequest { path, watch }, rest) = jute::from_bytes_prefix(body)?;
-            Read::Exists { path, watch, with_data: watch && asks_for_data(rest) }
+            match !watch && rest.starts_with(&LIST_CAPABILITIES.to_be_bytes()) {
+                true => Read::Capabilities,
+                false => Read::Exists { path, watch, with_data: watch && asks_for_data(rest) },
+            }
         }
         OpCode::GetData => {
             let GetDataRequest { path, watch } = read(body)?;

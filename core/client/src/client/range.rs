@@ -5,7 +5,8 @@ use pinfold_proto::records::ChildRange;
 
 use super::convert::to_children;
 use crate::shared::{Call, Completion};
-use crate::{Client, Pending, Request};
+use crate::wire::Extension;
+use crate::{Client, Pending, Request, Response};
 
 impl Client {
     /// Returns the names of the first `limit` children that sort after `bound`, and the node's
@@ -36,11 +37,20 @@ impl Client {
 
     fn get_child_range(&self, path: &str, range: ChildRange) -> Pending<(Vec<String>, Stat)> {
         let request = Request::GetChildren { path: path.to_owned(), watch: false };
+        self.submit_extended(request, Extension::Range(range), to_children)
+    }
+
+    pub(super) fn submit_extended<T>(
+        &self,
+        request: Request,
+        extension: Extension,
+        convert: fn(Response) -> Option<T>,
+    ) -> Pending<T> {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         let call = self.call(request, Completion::Future(sender));
-        match self.shared().submit(Call { range: Some(Box::new(range)), ..call }) {
-            Ok(()) => Pending::waiting(receiver, to_children),
-            Err(error) => Pending::rejected(error, to_children),
+        match self.shared().submit(Call { extension: Some(Box::new(extension)), ..call }) {
+            Ok(()) => Pending::waiting(receiver, convert),
+            Err(error) => Pending::rejected(error, convert),
         }
     }
 }

@@ -266,7 +266,7 @@ impl Session {
     }
 
     fn send(&mut self, connection: &mut Connection, call: Call, now: Instant) {
-        let Call { request, completion, watch, remove, range, lost_connections, .. } = call;
+        let Call { request, completion, watch, remove, extension, lost_connections, .. } = call;
         if let Request::AddAuth { scheme, auth } = &request {
             connection.auths.push_back((scheme.clone(), auth.clone(), completion));
             wire::encode(&mut connection.out, XID_AUTH, "", connection.server_version, &request);
@@ -278,7 +278,7 @@ impl Session {
         pending.is_close = request == Request::Close;
         pending.lost_connections = lost_connections;
         pending.outlives_session = call.outlives_session;
-        pending.range = range;
+        pending.extension = extension;
         match remove {
             Some(key) => self.send_removal(connection, &mut pending, key),
             None => {
@@ -322,9 +322,9 @@ impl Session {
             }
             let (chroot, out) = (&self.shared.config.hosts.chroot, &mut connection.out);
             let request = adapted.as_ref().unwrap_or(&request);
-            pending.kind = match (&pending.range, request) {
-                (Some(range), Request::GetChildren { path, .. }) => {
-                    wire::encode_child_range(out, pending.xid, chroot, path, range)
+            pending.kind = match (&pending.extension, request) {
+                (Some(it), Request::GetChildren { path, .. } | Request::Exists { path, .. }) => {
+                    wire::encode_extended(out, pending.xid, chroot, path, it)
                 }
                 _ if wants_data && server_version == ServerVersion::V3_9 => {
                     wire::encode_with_data(out, pending.xid, chroot, server_version, request)

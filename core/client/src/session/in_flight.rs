@@ -4,14 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-use pinfold_proto::records::ChildRange;
 use pinfold_proto::{ErrorCode, WatcherType};
 
 use crate::shared::{Call, Completion};
 use crate::watches::emulated::Probe;
 use crate::watches::{Target, WatchKey, WatchKind};
-use crate::wire::ReplyKind;
 use crate::wire::created::NewNode;
+use crate::wire::{Extension, ReplyKind};
 use crate::{Error, MultiOp, Outcome, ReadOp, Request, Response};
 
 /// The number of connection losses after which the client stops retrying a read.
@@ -33,8 +32,7 @@ pub(crate) struct PendingRequest {
     pub(crate) watch: Option<(WatchKind, Arc<str>, Target)>,
     /// The watches that this request removes.
     pub(crate) removal: Option<Removal>,
-    /// The part of the children that this request asks for.
-    pub(crate) range: Option<Box<ChildRange>>,
+    pub(crate) extension: Option<Box<Extension>>,
     /// The result, if the client resolved this request without asking the server. The result is
     /// delivered after all earlier requests have completed.
     pub(crate) local: Option<Result<Response, Error>>,
@@ -69,7 +67,7 @@ impl PendingRequest {
             is_close: false,
             watch: None,
             removal: None,
-            range: None,
+            extension: None,
             local: None,
             created: Vec::new(),
             probe: None,
@@ -92,7 +90,7 @@ impl PendingRequest {
             (self.watch.map(|(_, _, target)| target), self.lost_connections + 1);
         Some(Call {
             watch,
-            range: self.range,
+            extension: self.extension,
             lost_connections,
             outlives_session: self.outlives_session,
             ..Call::new(request, self.completion)

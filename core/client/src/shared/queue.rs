@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use pinfold_proto::records::ChildRange;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -23,8 +22,7 @@ pub(crate) struct Call {
     pub(crate) watch: Option<Target>,
     /// The watch that the request removes.
     pub(crate) remove: Option<WatchKey>,
-    /// The part of the children that a `GetChildren` request asks for.
-    pub(crate) range: Option<Box<ChildRange>>,
+    pub(crate) extension: Option<Box<crate::wire::Extension>>,
     /// The instant at which the call began to wait for the session's first connection.
     pub(crate) queued_at: Option<Instant>,
     /// The number of connections that were lost while the call was in flight.
@@ -40,7 +38,7 @@ impl Call {
             completion,
             watch: None,
             remove: None,
-            range: None,
+            extension: None,
             queued_at: None,
             lost_connections: 0,
             outlives_session: false,

@@ -58,6 +58,9 @@ pub struct AppDefinition {
     pub keep_failed_ms: Option<u64>,
     /// The maximum number of kept results. `None` and 0 set no limit.
     pub max_results: Option<u64>,
+    /// The number of receipts that the relays of the outboxes keep, or 0 for their default.
+    #[serde(default)]
+    pub max_receipts: u64,
     #[serde(default)]
     pub abilities: Vec<String>,
     pub tasks: Vec<TaskDefinition>,
@@ -295,8 +298,15 @@ pub enum SupervisorMessage<'a> {
     },
     /// Lets the application log a failure that none of its processes has seen.
     Dead(FinalFailure),
-    /// A [query](crate::outbox::Query) for the database of the outbox at this position.
-    Query { query: u64, outbox: usize, request: String },
+    /// A [query](crate::outbox::Query) for the database of the outbox at this position, which must
+    /// be cancelled after `limit_ms`.
+    Query {
+        query: u64,
+        outbox: usize,
+        request: String,
+        #[serde(default)]
+        limit_ms: u64,
+    },
     /// A message of a later release, which a child ignores.
     #[serde(other)]
     Unknown,

@@ -98,6 +98,10 @@ pub(crate) enum Failpoint {
     UnorderedKeys,
     /// Submits the rows of an outbox without writing their receipts.
     SkipRowReceipts,
+    /// Submits rows that were read before receipts were removed.
+    IgnoreReceiptEpoch,
+    /// Removes receipts early although their rows may not have been deleted.
+    TrimHeldReceipts,
     /// Deletes the assignment of a cancelled task although its worker knows marks.
     CancelDeletesAssignment,
     /// Lets a last attempt continue in an outage although its end frees a key or a schedule.
@@ -158,6 +162,8 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::ReplayRenames => "replay-renames",
         Failpoint::UnorderedKeys => "unordered-keys",
         Failpoint::SkipRowReceipts => "skip-row-receipts",
+        Failpoint::IgnoreReceiptEpoch => "ignore-receipt-epoch",
+        Failpoint::TrimHeldReceipts => "trim-held-receipts",
     };
     client.options().world.as_ref().is_some_and(|world| world.is_planted(name))
 }

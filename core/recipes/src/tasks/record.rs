@@ -160,6 +160,10 @@ pub(crate) struct Scheduling {
     /// as an absolute time. This delay caps the task's wait in case the servers' clock is set back.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) delay: u64,
+    /// How long the task had been due in an outbox when it was stored, in milliseconds. This counts
+    /// towards the start deadline of its first assignment.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) waited: u64,
     /// Whether the task has a znode under `progress`, which must be deleted when the task finishes.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) progress: bool,

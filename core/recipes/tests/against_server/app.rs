@@ -126,7 +126,7 @@ async fn binary_data_is_base64_and_can_be_submitted_by_reference() {
     let _working = Working::start(&app, Handlers::new().task(REVERSE, reverse), 1);
     let job = app.submit(REVERSE, (&Binary(vec![0, 255]),)).await.unwrap();
     assert_eq!(job.result().await.unwrap(), Binary(vec![255, 0]));
-    assert_eq!(queue.result(job.id()).await.unwrap(), r#""/wA=""#);
+    assert_eq!(queue.result(job.id()).await.unwrap().result.unwrap(), r#""/wA=""#);
 }
 
 #[tokio::test]

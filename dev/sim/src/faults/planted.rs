@@ -309,6 +309,16 @@ impl Bug {
             "a relay submits the rows of an outbox without receipts",
         ),
         (
+            "ignore-receipt-epoch",
+            Bug(Planted::Submits("ignore-receipt-epoch")),
+            "a relay that has stood still submits rows whose receipts have been removed",
+        ),
+        (
+            "trim-held-receipts",
+            Bug(Planted::Submits("trim-held-receipts")),
+            "a receipt is removed early although its row is still in the table",
+        ),
+        (
             "fill-quota",
             Bug(Planted::Capacity("fill-quota")),
             "submitters use the part of a quota that accepted tasks need",

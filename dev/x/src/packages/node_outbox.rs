@@ -1,4 +1,4 @@
-//! Tests the outbox of the Node package on PostgreSQL and SQLite, and its example with Drizzle.
+//! Tests the outbox of the Node package on PostgreSQL and SQLite, and its examples.
 
 use super::Job;
 use crate::build::postgres::Postgres;
@@ -9,8 +9,18 @@ use fs_err as fs;
 use std::process::Command;
 
 /// Version 13 of better-sqlite3 needs Node 22.
-const PACKAGES: &[&str] =
-    &["pg@8.23.1", "@types/pg@8.23.1", "better-sqlite3@12.11.1", "drizzle-orm@0.45.4"];
+const PACKAGES: &[&str] = &[
+    "pg@8.23.1",
+    "@types/pg@8.23.1",
+    "better-sqlite3@12.11.1",
+    "drizzle-orm@0.45.4",
+    "knex@3.3.0",
+    "kysely@0.28.21",
+    "postgres@4.4.0",
+    "prisma@7.10.1",
+    "@prisma/client@7.10.1",
+    "@prisma/adapter-pg@7.10.1",
+];
 
 pub(super) fn test(job: &Job) -> Result<()> {
     node::prepare()?;
@@ -29,6 +39,21 @@ pub(super) fn test(job: &Job) -> Result<()> {
     };
     let package = workspace::root().join("node");
     run_tests(&package.join("test/databases/outbox.mjs"))?;
+
+    let (dir, modules) = (job.dir("adapters")?, job.dir("adapters/node_modules")?);
+    for name in ["pg", "knex", "kysely", "postgres", "prisma", "@prisma"] {
+        files::symlink(&drivers.join(name), &modules.join(name))?;
+    }
+    files::symlink(&package, &modules.join("pinfold"))?;
+    for source in files::list(&workspace::root().join("examples/frameworks/adapters"), "")? {
+        fs::copy(&source, dir.join(source.file_name().unwrap_or_default()))?;
+    }
+    let mut prisma = Command::new("node");
+    prisma.current_dir(&dir).arg(drivers.join("prisma/build/index.js")).arg("generate");
+    // Generating a client needs no engine, but Prisma would download one.
+    prisma.env("PRISMA_SCHEMA_ENGINE_BINARY", drivers.join("prisma/build/index.js"));
+    step::run(prisma.env("CHECKPOINT_DISABLE", "1"))?;
+    run_tests(&dir.join("adapters.test.mjs"))?;
 
     let (dir, modules) = (job.dir("drizzle")?, job.dir("drizzle/node_modules")?);
     for name in ["pg", "drizzle-orm", "@types"] {

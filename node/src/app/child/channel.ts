@@ -2,6 +2,7 @@
 
 import { Socket } from "node:net";
 import type { Details } from "../current";
+import type { Query } from "../outbox/outbox";
 
 /** Node marks inherited descriptors close-on-exec when it starts, so subprocesses do not get it. */
 const DESCRIPTOR = 3;
@@ -33,12 +34,11 @@ export interface CancelFrame {
 }
 
 /** A request of an outbox's relay, which runs in the supervisor. */
-export interface QueryFrame {
+export interface QueryFrame extends Query {
   readonly type: "query";
   readonly query: number;
   /** The position of the outbox in the `ready` frame. */
   readonly outbox: number;
-  readonly request: string;
 }
 
 type IncomingFrame = StartFrame | CancelFrame | QueryFrame;

@@ -35,7 +35,7 @@ async function main(target: string): Promise<void> {
     if (runner ? !runner.isIdle : !isImported) exit(0);
     shutdown(leaveLifespans);
   });
-  const answer = async ({ query, outbox, request }: QueryFrame): Promise<void> =>
+  const answer = async ({ query, outbox, ...request }: QueryFrame): Promise<void> =>
     channel.send({
       type: "answer",
       query,

@@ -61,10 +61,47 @@ export function isPool(client: unknown): boolean {
   return "idleCount" in Object(client);
 }
 
-/** @internal Makes a pool of node-postgres discard a connection that takes longer than `ms`. */
-export function withTimeout(client: SqlClient, ms: number): SqlClient {
-  if (!isPool(client)) return client;
-  return { query: (text, values) => Object(client).query({ text, query_timeout: ms }, values) };
+/**
+ * @internal Returns a client that runs each statement after `prelude`, in a transaction of its own.
+ * It discards a connection that takes longer than `ms`, unless that is 0. Only a pool of
+ * node-postgres allows this: any other client may be in use by the application.
+ */
+export function isolated(pool: SqlClient, prelude: string[], ms: number): SqlClient {
+  if (!isPool(pool)) return pool;
+  return {
+    async query(sql, parameters) {
+      const client = await Object(pool).connect();
+      const run = (text: string, values?: unknown[]): Promise<unknown> =>
+        client.query({ text, query_timeout: ms }, values);
+      // A lost connection also fails the statement, but without a listener it ends the process.
+      const ignore = (): void => {};
+      client.on("error", ignore);
+      try {
+        await run(["BEGIN", ...prelude].join("; "));
+        const result = await run(sql, parameters);
+        await run("COMMIT");
+        client.off("error", ignore).release();
+        return result;
+      } catch (error) {
+        client.release(true);
+        throw error;
+      }
+    },
+  };
+}
+
+/** @internal Returns whether `client` is a connection to SQLite with an open transaction. */
+export async function isInSqliteTransaction(client: SqlClient): Promise<boolean> {
+  if (isSynchronous(client)) return client.inTransaction;
+  // A wrapper does not tell, but SQLite refuses this assignment inside a transaction.
+  const [row] = rowsOf(await client.query("SELECT * FROM pragma_synchronous", [])) ?? [];
+  try {
+    await client.query(`PRAGMA synchronous = ${Number(row?.[0] ?? 2)}`, []);
+    return false;
+  } catch (error) {
+    // Some wrappers run a statement without rows, and then fail to read its rows.
+    return argument.reason(error).includes("inside a transaction");
+  }
 }
 
 /** @internal Asks the database for its kind, in a way that aborts no transaction. */
@@ -85,9 +122,16 @@ export function execute(client: SqlClient, { sql, parameters }: NativeStatement)
   return statement.reader ? statement.all(...parameters) : statement.run(...parameters);
 }
 
-/** @internal Converts the result of a statement to the answer that the core reads. */
-export function toAnswer(result: unknown): string {
+function rowsOf(result: unknown): unknown[][] | undefined {
   const rows: unknown = Array.isArray(result) ? result : Object(result).rows;
-  const values = Array.isArray(rows) ? rows.map((row) => Object.values(row)) : [];
-  return JSON.stringify({ rows: values }, (_, it) => (typeof it === "bigint" ? `${it}` : it));
+  return Array.isArray(rows) ? rows.map((row) => Object.values(row)) : undefined;
+}
+
+/** @internal Converts the result of a statement to the answer that the core reads. */
+export function toAnswer({ sql }: NativeStatement, result: unknown): string {
+  const rows = rowsOf(result);
+  if (!rows && sql.startsWith("SELECT")) {
+    throw argument.invalid("the query method of the outbox's database must return the rows");
+  }
+  return JSON.stringify({ rows: rows ?? [] }, (_, it) => (typeof it === "bigint" ? `${it}` : it));
 }

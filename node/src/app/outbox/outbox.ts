@@ -2,7 +2,7 @@
 
 import * as argument from "../../argument";
 import { PinfoldError } from "../../error";
-import { setTimeout } from "../../host/timers";
+import { clearTimeout, setTimeout } from "../../host/timers";
 import {
   type NativeError,
   type NativeOutboxTable,
@@ -14,15 +14,14 @@ import {
   dialectOf,
   execute,
   hasMethod,
-  isInSynchronousTransaction,
+  isInSqliteTransaction,
+  isolated,
   isPool,
   probeDialect,
   type SqlClient,
   type SqlDialect,
   toAnswer,
-  withTimeout,
 } from "./driver";
-import { TimeLimit } from "./time-limit";
 
 /** Options for `App.outbox`. */
 export interface OutboxOptions {
@@ -59,6 +58,15 @@ const DEFAULT_TABLE = "pinfold_outbox";
 const PARAMSTYLES = { postgresql: "numeric_dollar", sqlite: "qmark" };
 /** How often the relay checks whether the application's transaction on its connection has ended. */
 const TRANSACTION_POLL_MS = 5;
+/** How long after its time limit a statement is abandoned, if the database has not cancelled it. */
+const CANCEL_MS = 1_000;
+
+/** @internal A request of the core's relay. */
+export interface Query {
+  readonly request: string;
+  /** The time limit. A supervisor of an earlier release sends none. */
+  readonly limit_ms?: number;
+}
 
 type Tables = Readonly<Record<SqlDialect, NativeOutboxTable>>;
 
@@ -154,7 +162,6 @@ export class Database {
   readonly tables: Tables;
   dialect: SqlDialect | undefined;
   readonly #client: SqlClient;
-  readonly #timeLimit = new TimeLimit();
   #isRelayed = false;
 
   constructor(name: string, client: SqlClient, tables: Tables, dialect: SqlDialect | undefined) {
@@ -169,24 +176,42 @@ export class Database {
     statement: (table: NativeOutboxTable) => NativeStatement,
     client: SqlClient = this.#client,
   ): Promise<string> {
-    this.dialect ??= await probeDialect(client);
+    this.dialect ??= await probeDialect(this.#client);
     const table = this.tables[this.dialect];
-    return toAnswer(await explained(table, client, statement(table)));
+    const prepared = statement(table);
+    return toAnswer(prepared, await explained(table, client, prepared));
   }
 
   /** Answers a request of the relay. It never rejects. */
-  async answer(request: string): Promise<string> {
+  async answer({ request, limit_ms: limitMs = 0 }: Query): Promise<string> {
+    let timer: ReturnType<typeof setTimeout> | undefined;
     try {
       this.#survivePoolErrors();
-      // The relay would see rows that the application may still roll back.
-      while (isInSynchronousTransaction(this.#client)) {
-        await new Promise((resolve) => setTimeout(resolve, TRANSACTION_POLL_MS).unref());
-      }
-      return await this.#timeLimit.run((limitMs) =>
-        this.run((table) => unwrap(table.statement(request)), withTimeout(this.#client, limitMs)),
-      );
+      await this.#waitForCommit();
+      const abandoned = new Promise<never>((_, reject) => {
+        const error = (): Error =>
+          new Error(`the database has not answered within ${limitMs / 1000} seconds`);
+        if (limitMs > 0) timer = setTimeout(() => reject(error()), limitMs + CANCEL_MS).unref();
+      });
+      const prelude = this.tables.postgresql.prelude(limitMs);
+      const client = isolated(this.#client, prelude, limitMs && limitMs + CANCEL_MS);
+      const answer = this.run((table) => unwrap(table.statement(request)), client);
+      return await Promise.race([answer, abandoned]);
     } catch (error) {
       return JSON.stringify({ error: Buffer.from(argument.reason(error)).toString() });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /**
+   * Waits while the application has a transaction on a shared connection to SQLite. A row that the
+   * relay lists before such a wait and reads after it has therefore been committed.
+   */
+  async #waitForCommit(): Promise<void> {
+    this.dialect ??= await probeDialect(this.#client);
+    while (this.dialect === "sqlite" && (await isInSqliteTransaction(this.#client))) {
+      await new Promise((resolve) => setTimeout(resolve, TRANSACTION_POLL_MS).unref());
     }
   }
 

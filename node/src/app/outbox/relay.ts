@@ -4,22 +4,23 @@ import type { Client } from "../../client";
 import { PinfoldError } from "../../error";
 import type { NativeValue } from "../../native";
 import * as record from "../../record";
+import type { Retention } from "../retention";
 import type { Database } from "./outbox";
 
 /** @internal Starts a relay, and returns a function that stops it and never rejects. */
 export function startRelay(
   { inbox }: Client,
-  root: string,
+  { root, retention }: { root: string; retention: Retention },
   database: Database,
 ): () => Promise<void> {
-  const target = (): unknown[] => [root, database.name];
+  const target = (): unknown[] => [root, database.name, retention.max_receipts];
   const started = inbox.recipe("task_queue_relay", target, (_, handle) => handle);
   const decode = (value: NativeValue): string | null => value[1] as string | null;
   const answerAll = async (handle: number): Promise<void> => {
     for (let answer = ""; ; ) {
-      const request = await inbox.recipe("task_queue_relay_next", () => [handle, answer], decode);
-      if (request === null) return;
-      answer = await database.answer(request);
+      const query = await inbox.recipe("task_queue_relay_next", () => [handle, answer], decode);
+      if (query === null) return;
+      answer = await database.answer(JSON.parse(query));
     }
   };
   started.then(answerAll).catch((error: unknown) => {

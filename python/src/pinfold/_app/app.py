@@ -82,6 +82,8 @@ class App(Scheduling):
     :param keep_failed: How long failed and cancelled jobs are kept. ``None`` keeps them forever.
     :param max_results: The number of results above which the oldest are deleted, whatever their
         age. ``None`` sets no limit.
+    :param max_receipts: The number of outbox receipts above which the oldest are removed before
+        they are a day old. The default is 200,000.
     :param abilities: The abilities of the application's workers, which tasks can list in ``needs``.
     :param max_waiting: The number of waiting jobs at which ``submit`` raises
         :class:`QueueFullError`. By default there is no limit.
@@ -101,6 +103,7 @@ class App(Scheduling):
         keep_results: Duration | None = DEFAULT_KEEP_RESULTS,
         keep_failed: Duration | None = None,
         max_results: int | None = None,
+        max_receipts: int | None = None,
         abilities: Sequence[str] = (),
         max_waiting: int | None = None,
         submit_timeout: Duration | None = None,
@@ -115,7 +118,9 @@ class App(Scheduling):
             raise TypeError(f"hosts must be a str such as 'zk1:2181,zk2:2181', not {kind}")
         self.root = root
         """The path of the queue."""
-        self._retention = Retention(keep_results, keep_failed, max_results)
+        self._retention = Retention(
+            keep_results, keep_failed, max_results=max_results, max_receipts=max_receipts
+        )
         self._abilities = to.words("abilities", abilities)
         if max_waiting is not None and not (isinstance(max_waiting, int) and max_waiting > 0):
             raise ValueError(f"max_waiting is {max_waiting!r}, but must be a positive int or None")
@@ -262,8 +267,8 @@ class App(Scheduling):
         Call it where the application is defined, once for each database. It opens no connection.
 
         :param database: An SQLAlchemy ``Engine`` or ``AsyncEngine``, a connection of Django, or a
-            function that opens a new DB-API connection. Pinfold's threads open and close their own
-            connections with it.
+            function that opens a new connection of DB-API or asyncpg. Pinfold's threads open and
+            close their own connections with it.
         :param table: The name of the table, which can have the form ``schema.table``.
         """
         return add_outbox(self, database_of(database), table)

@@ -166,7 +166,7 @@ class Connection:
 def _checked(options: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the options that are set. Raises :class:`TypeError` if one has the wrong type."""
     if unknown := options.keys() - ClientOptions.__optional_keys__:
-        own = "hosts, keep_results, keep_failed, max_results, abilities, max_waiting"
+        own = "hosts, keep_results, keep_failed, max_results, max_receipts, abilities, max_waiting"
         own += ", submit_timeout, serializer, task_defaults"
         valid = ", ".join([own, *ClientOptions.__annotations__])
         raise TypeError(f"App has no option {min(unknown)!r}; valid options are {valid}")

@@ -18,7 +18,7 @@ class Retention:
     """The options of an :class:`App` that limit its finished jobs, as the core has checked them."""
 
     def __init__(
-        self, keep_results: Duration | None, keep_failed: Duration | None, max_results: int | None
+        self, keep_results: Duration | None, keep_failed: Duration | None, **counts: int | None
     ) -> None:
         given: dict[str, int | None] = {}
         if keep_results is None:
@@ -27,8 +27,7 @@ class Retention:
             given["keep_results_ms"] = to_milliseconds("keep_results", keep_results)
         if keep_failed is not None:
             given["keep_failed_ms"] = to_milliseconds("keep_failed", keep_failed)
-        if max_results is not None:
-            given["max_results"] = to_integer("max_results", max_results)
+        given |= {name: to_integer(name, it) for name, it in counts.items() if it is not None}
         checked = json.loads(Templates.retention(json.dumps(given)))
         self._expected: list[int] | None = checked.pop("expected")
         self.limits: dict[str, int] = checked

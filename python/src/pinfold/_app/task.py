@@ -22,7 +22,7 @@ from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import dump
 from .options import TaskOptions, pass_options, refuse_retry_on, timeout_seconds
-from .outbox.libraries import AsyncConnection, is_async
+from .outbox.libraries import AsyncConnection, AsyncpgConnection, is_async, require_await
 from .outbox.writing import submit_in
 from .retry_on import to_predicate
 from .schedule import ScheduleOptions, define_schedule
@@ -160,12 +160,15 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
             For asyncio, the method returns the coroutine of :meth:`submit_in_async`.
         """
         writing = submit_in(self, connection, functools.partial(self._prepare_job, args, kwargs))
-        return writing if is_async(connection) else complete(writing)
+        if not is_async(connection):
+            return complete(writing)
+        require_await(connection, writing)
+        return writing
 
     async def submit_in_async(
-        self, connection: AsyncConnection, /, *args: P.args, **kwargs: P.kwargs
+        self, connection: AsyncConnection | AsyncpgConnection, /, *args: P.args, **kwargs: P.kwargs
     ) -> None:
-        """Submits a call like :meth:`submit_in`, in an ``AsyncSession`` or ``AsyncConnection``."""
+        """Submits a call like :meth:`submit_in`, with SQLAlchemy's asyncio, psycopg or asyncpg."""
         if not is_async(connection):
             raise TypeError(
                 f"task {self.name}: submit_in_async takes an AsyncSession or an AsyncConnection, "

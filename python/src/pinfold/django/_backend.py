@@ -32,7 +32,7 @@ from .._app.options import check_defaults
 from .._app.task import DefinedTask, PreparedCall
 from .._native import Op, OutboxTable
 from ._handlers import handler_of
-from ._outbox import add_outboxes, find_row, outbox_aliases
+from ._outbox import add_outboxes, find_row
 from ._project import ensure_django, manage_connections
 from ._results import (
     AnyResult,
@@ -45,7 +45,7 @@ from ._results import (
     to_task_error,
     update,
 )
-from ._transactions import after_commit, submit_through_outbox
+from ._transactions import after_commit, submit_through_outbox, uses_outbox
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -144,7 +144,7 @@ class Backend(BaseTaskBackend):
             needs=[*defined._options.get("needs", ()), *needs],
             metadata={**defined._options.get("metadata", {}), **metadata_of(result)},
         )
-        if outbox_aliases():
+        if uses_outbox(self.app):
             self._write_row(configured, result)
         else:
             self._store_after_commit(configured, result)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import asyncio
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from typing import Any, ParamSpec
@@ -10,6 +12,8 @@ from typing import Any, ParamSpec
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 
+from .._app.app import App
+from .._app.attribution import find_record
 from .._app.connection import complete
 from .._app.outbox.writing import Prepare, submit_in
 from .._app.task import RemoteTask
@@ -27,9 +31,9 @@ def submit_on_commit(task: RemoteTask[P, Any], /, *args: P.args, **kwargs: P.kwa
     job is refused after the commit, the error is logged instead of raised.
 
     With the setting ``PINFOLD_OUTBOX``, the job commits together with the transaction instead, as
-    with ``task.submit_in``.
+    with ``task.submit_in``, unless the calling task has ``submit_once``.
     """
-    if outbox_aliases():
+    if uses_outbox(task._app):
         submit_through_outbox(task, partial(task._prepare_job, args, kwargs))
         return
     with ExitStack() as preparing:
@@ -43,65 +47,99 @@ def submit_on_commit(task: RemoteTask[P, Any], /, *args: P.args, **kwargs: P.kwa
     after_commit(task.name, store)
 
 
+def uses_outbox(app: App) -> bool:
+    """Returns whether the caller's jobs go through an outbox.
+
+    Those of a task with ``submit_once`` do not, because only a direct submit can find the job of an
+    earlier attempt. If the process dies before that submit, the next attempt repeats it.
+    """
+    return bool(outbox_aliases()) and find_record(app) is None
+
+
 def submit_through_outbox(
     task: RemoteTask[..., Any],
     prepare: Prepare,
     id: str | None = None,
     on_commit: Callable[[], object] | None = None,
 ) -> None:
-    """Writes a job into the first database of ``PINFOLD_OUTBOX`` that has an open transaction."""
+    """Writes a job into an outbox, so that it exists only if all open transactions commit."""
     listed = [connections[alias] for alias in outbox_aliases()]
     if not task._app._outboxes:
         raise ImproperlyConfigured(
             f"PINFOLD_OUTBOX is set, but no worker of the App at {task._app.root} would read the "
             "outbox; call pinfold.django.setup(app)"
         )
-    if own := next(filter(_is_in_transaction, listed), None):
-        complete(submit_in(task, own, prepare, id, on_commit))
+    pending = list(filter(_is_in_transaction, connections.all(initialized_only=True)))
+    if len(pending) == 1 and pending[0] in listed:
+        complete(submit_in(task, pending[0], prepare, id, on_commit))
         return
-    # No row can be part of the caller's transaction, if it has one, so the row must follow it.
     with ExitStack() as preparing:
         prepared = prepare(preparing)
         submission = preparing.pop_all()
 
-    def store() -> None:
+    def store(connection: Any = listed[0]) -> None:
         with submission:
-            complete(submit_in(task, listed[0], lambda _: prepared, id, on_commit))
+            complete(submit_in(task, connection, lambda _: prepared, id, on_commit))
 
-    if any(map(_is_in_transaction, connections.all(initialized_only=True))):
-        after_commit(task.name, store)
-    else:
+    if pending:
+        # No single transaction can hold the row yet, so it joins the last one, or follows it.
+        _Pending(task.name, store, len(pending), hosts=listed).wait_for(pending)
+    elif asyncio._get_running_loop() is None:
         store()
+    else:
+        # Django refuses to block an event loop's thread, where no transaction can be open.
+        with ThreadPoolExecutor(1) as thread:
+            stored = thread.submit(lambda: store(connections[listed[0].alias]))
+            thread.submit(connections.close_all)
+            stored.result()
 
 
 def after_commit(task: str, store: Callable[[], object]) -> None:
-    """Calls ``store`` once every transaction that this thread has open has committed."""
+    """Calls ``store`` once every ``atomic`` block that this thread has open has committed."""
     atomic = [each for each in connections.all(initialized_only=True) if each.in_atomic_block]
     if not atomic:
         store()
         return
     # `TestCase` opens a transaction on each database, but a test captures the callbacks of one.
     real = [each for each in atomic if not _is_only_in_test_case(each)]
-    pending = _Pending(task, store, commits=len(real) or 1)
-    for connection in real or atomic:
-        connection.on_commit(pending)
-        if not connection.commit_on_exit and "commit" not in vars(connection):
-            vars(connection)["commit"] = partial(_commit_manually, connection)
+    _Pending(task, store, len(real) or 1).wait_for(real or atomic)
 
 
 class _Pending:
-    """The ``on_commit`` callback of a job that waits for a number of commits."""
+    """The ``on_commit`` callback of a job that waits for a number of commits.
 
-    def __init__(self, task: str, store: Callable[[], object], commits: int) -> None:
-        self._task, self._store, self._commits = task, store, commits
+    If only the transaction of one of ``hosts`` is left, ``store`` is called with its connection.
+    """
+
+    def __init__(
+        self, task: str, store: Callable[..., object], commits: int, hosts: Sequence[Any] = ()
+    ) -> None:
+        self._task, self._store, self._commits, self._hosts = task, store, commits, hosts
+        # With the setting, a committed job must not be lost without failing the caller.
+        self._raises = not hosts and bool(outbox_aliases())
+
+    def wait_for(self, transactions: Sequence[Any]) -> None:
+        for connection in transactions:
+            if connection.in_atomic_block:
+                connection.on_commit(self)
+            else:
+                # Django has no callbacks for a manual transaction, but its rollback drops this one.
+                connection.commit_on_exit = False
+                connection.run_on_commit.append((set(), self, False))
+            if not connection.commit_on_exit and "commit" not in vars(connection):
+                vars(connection)["commit"] = partial(_commit_manually, connection)
 
     def __call__(self) -> None:
         self._commits -= 1
-        if self._commits != 0:
+        last = [it for it in self._hosts if any(each[1] is self for each in it.run_on_commit)]
+        if self._commits != 0 and not (self._commits == 1 and last):
             return
+        self._commits = -1
         try:
-            self._store()
+            self._store(*last)
         except Exception:
+            if self._raises:
+                raise
             # Django would discard the transaction's remaining callbacks.
             logger.exception("cannot submit task %s after its transaction committed", self._task)
 

@@ -49,8 +49,9 @@ pub(super) fn start(hosts: &str) -> Result<DevServer, Failure> {
     let has_port = hosts.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
     let address = if has_port { hosts.to_owned() } else { format!("{hosts}:2181") };
     let data = create_data_dir().map_err(|error| Failure::System(format!("--dev: {error}")))?;
-    let server =
-        Server::builder().listen(&address).data_dir(data.path()).start().map_err(|error| {
+    let builder = Server::builder().listen(&address).data_dir(data.path());
+    let server = builder.property("pinfold.temporary", "true").and_then(|it| it.start()).map_err(
+        |error| {
             let remedy = match error {
                 ServerError::Listen { .. } => {
                     "; omit --dev to use a server that runs there, or choose another address with \
@@ -59,7 +60,8 @@ pub(super) fn start(hosts: &str) -> Result<DevServer, Failure> {
                 _ => "",
             };
             Failure::System(format!("--dev: {error}{remedy}"))
-        })?;
+        },
+    )?;
     tracing::info!("serving on {}; the data is deleted when this command exits", server.address());
     Ok(DevServer { server, _data: data })
 }

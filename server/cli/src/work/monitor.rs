@@ -109,6 +109,10 @@ impl Monitor {
         self.lock().iter_mut().for_each(|it| it.outboxes.record(outbox, stats));
     }
 
+    pub(super) fn record_receipts(&self, reach: Option<Duration>) {
+        self.lock().iter_mut().for_each(|it| it.outboxes.receipt_reach = reach);
+    }
+
     pub(super) fn record_start(&self, task: &str, waited: Duration) {
         self.lock().iter_mut().for_each(|it| it.tasks.record_start(task, waited));
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::FutureExt;
 use pinfold_recipes::TaskQueue;
+use pinfold_recipes::internal::{RelayedQueue, timed_database};
 use pinfold_recipes::outbox::{Database, Relay};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -31,6 +32,7 @@ struct PendingQuery {
     /// The position of the outbox in the application's definition.
     outbox: usize,
     request: String,
+    limit_ms: u64,
     answer: oneshot::Sender<String>,
     /// The living children that have been sent the query.
     asked: Vec<ChildId>,
@@ -42,6 +44,7 @@ struct PendingQuery {
 pub(super) struct Outboxes {
     root: String,
     tables: Vec<String>,
+    max_receipts: u64,
     /// The children that have loaded the application, in the order in which they are asked.
     children: VecDeque<ChildId>,
     incoming: (mpsc::UnboundedSender<PendingQuery>, mpsc::UnboundedReceiver<PendingQuery>),
@@ -55,6 +58,7 @@ impl Outboxes {
         Outboxes {
             root: String::new(),
             tables: Vec::new(),
+            max_receipts: 0,
             children: VecDeque::new(),
             incoming: mpsc::unbounded_channel(),
             pending: BTreeMap::new(),
@@ -68,6 +72,7 @@ impl Outboxes {
     pub(super) fn on_ready(&mut self, child: ChildId, app: &AppDefinition, monitor: &Monitor) {
         if self.root.is_empty() {
             (self.root, self.tables) = (app.root.clone(), app.outboxes.clone());
+            self.max_receipts = app.max_receipts;
             monitor.declare_outboxes(&self.root, &self.tables);
             for outbox in (0..self.tables.len()).filter(|_| monitor.is_enabled()) {
                 self.tasks.spawn(count_rows(outbox, self.database(outbox), monitor.clone()));
@@ -100,10 +105,13 @@ impl Outboxes {
     }
 
     /// Starts the relays. `queue` returns the application's queue, given its root.
-    pub(super) fn start_relays(&mut self, queue: impl Fn(&str) -> TaskQueue) {
+    pub(super) fn start_relays(&mut self, queue: impl Fn(&str) -> TaskQueue, monitor: &Monitor) {
         for (outbox, table) in self.tables.iter().enumerate() {
             let relay = Relay::new(queue(&self.root), table, self.database(outbox));
-            self.tasks.spawn(relay.run());
+            self.tasks.spawn(relay.max_receipts(self.max_receipts).run());
+        }
+        if monitor.is_enabled() && !self.tables.is_empty() {
+            self.tasks.spawn(measure_receipts(queue(&self.root), monitor.clone()));
         }
     }
 
@@ -124,8 +132,9 @@ impl Outboxes {
                 query.due_at = now + ANSWER_TIME;
                 if let Some(&child) = self.children.iter().find(|it| !query.asked.contains(it)) {
                     query.asked.push(child);
-                    let (outbox, request) = (query.outbox, query.request.clone());
-                    return (child, SupervisorMessage::Query { query: *id, outbox, request });
+                    let (outbox, limit_ms) = (query.outbox, query.limit_ms);
+                    let (query, request) = (*id, query.request.clone());
+                    return (child, SupervisorMessage::Query { query, outbox, request, limit_ms });
                 }
             }
             let due_at = self.pending.values().map(|query| query.due_at).min();
@@ -141,9 +150,10 @@ impl Outboxes {
 
     fn database(&self, outbox: usize) -> Database {
         let sender = self.incoming.0.clone();
-        Database::new(move |request| {
+        timed_database(move |request, limit_ms| {
             let ((answer, answered), due_at) = (oneshot::channel(), Instant::now());
-            drop(sender.send(PendingQuery { outbox, request, answer, asked: Vec::new(), due_at }));
+            let asked = Vec::new();
+            drop(sender.send(PendingQuery { outbox, request, limit_ms, answer, asked, due_at }));
             answered.map(Result::unwrap_or_default).boxed()
         })
     }
@@ -161,6 +171,13 @@ async fn count_rows(outbox: usize, database: Database, monitor: Monitor) -> Infa
             }
         };
         monitor.record_outbox(outbox, stats.ok());
+        sleep(COUNT_INTERVAL).await;
+    }
+}
+
+async fn measure_receipts(queue: TaskQueue, monitor: Monitor) -> Infallible {
+    loop {
+        monitor.record_receipts(RelayedQueue(&queue).reach().await.ok().flatten());
         sleep(COUNT_INTERVAL).await;
     }
 }

@@ -229,7 +229,7 @@ impl<'a> Supervisor<'a> {
                     "ready"
                 );
                 self.monitor.declare_tasks(&self.pool.task_names());
-                self.outboxes.start_relays(|root| connection.queue(root));
+                self.outboxes.start_relays(|root| connection.queue(root), &self.monitor);
                 self.connection = Some(connection);
                 self.publish_status();
             }

@@ -202,6 +202,7 @@ static TASK_QUEUE: &[Operation] = &[
         args: &[
             ROOT,
             arg("table", Kind::Text, "The name of the outbox among those of its App."),
+            arg("max_receipts", Kind::U32, "The number of receipts to keep, or 0 for the default."),
             opt(
                 "ids",
                 Kind::TextList,

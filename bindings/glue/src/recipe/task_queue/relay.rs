@@ -2,7 +2,8 @@
 
 use futures::FutureExt;
 use pinfold_client as core;
-use pinfold_recipes::outbox::{Database, MAX_RELAYED_ROWS, Relay};
+use pinfold_recipes::internal::timed_database;
+use pinfold_recipes::outbox::{MAX_RELAYED_ROWS, Relay};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
@@ -77,12 +78,14 @@ impl Recipes {
             return Err(Error::invalid_argument(message));
         }
         let (sender, queries) = mpsc::unbounded_channel();
-        let database = Database::new(move |query| {
+        let database = timed_database(move |request, limit_ms| {
+            let query = serde_json::json!({ "request": request, "limit_ms": limit_ms }).to_string();
             let (asked, answer) = oneshot::channel();
             drop(sender.send((query, asked)));
             answer.map(Result::unwrap_or_default).boxed()
         });
-        let relay = Relay::new((*queue).clone(), &call.text("table"), database);
+        let relay = Relay::new((*queue).clone(), &call.text("table"), database)
+            .max_receipts(call.u32("max_receipts").into());
         let work = if ids.is_empty() { relay.run().map(drop).boxed() } else { relay.run_once(ids) };
         let exchange = Mutex::new(Exchange { queries, asked: None });
         self.register(ticket, HostedRelay { task: self.runtime.spawn(work), exchange });

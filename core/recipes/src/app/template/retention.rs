@@ -16,6 +16,8 @@ pub struct Retention {
     keep_results_ms: u64,
     keep_failed_ms: u64,
     max_results: u64,
+    /// The number of receipts that the relays keep, or 0 for their default.
+    max_receipts: u64,
     /// The arguments of `task_queue_expect_retention`, if the App has set a period.
     expected: Option<[u64; 2]>,
 }
@@ -41,17 +43,17 @@ impl Retention {
         let periods =
             [period("keep_results_ms", "results")?, period("keep_failed_ms", "failed jobs")?];
         let (low, high) = (dialect.counts.start(), dialect.counts.end());
-        let max_results = match given.get("max_results").filter(|count| !count.is_null()) {
+        let count = |name| match given.get(name).filter(|count| !count.is_null()) {
             Some(count) if count.as_i64().is_none_or(|count| !dialect.counts.contains(&count)) => {
-                let problem = format!("is {count}, but must be between {low} and {high}");
-                return Err(invalid("max_results", problem));
+                Err(invalid(name, format!("is {count}, but must be between {low} and {high}")))
             }
-            count => count.and_then(Value::as_u64).unwrap_or(0),
+            count => Ok(count.and_then(Value::as_u64).unwrap_or(0)),
         };
         Ok(Retention {
             keep_results_ms: periods[0].unwrap_or(millis(DEFAULT_KEEP_RESULTS)),
             keep_failed_ms: periods[1].unwrap_or(0),
-            max_results,
+            max_results: count("max_results")?,
+            max_receipts: count("max_receipts")?,
             // No master keeps a job for less than 1 ms.
             expected: (periods != [None, None]).then(|| periods.map(|ms| ms.unwrap_or(1))),
         })

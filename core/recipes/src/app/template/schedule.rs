@@ -119,7 +119,9 @@ impl Template {
         let (every, template) = (self.0.dialect.option("every_ms"), self.recurring());
         let has_zone = schedule.zone.as_ref().is_some_and(|zone| !zone.is_empty());
         let problem = match (schedule.cron.as_deref(), schedule.every_ms) {
-            (None, None) | (Some(_), Some(_)) => format!("it needs either cron (with an optional zone) or {every}"),
+            (None, None) | (Some(_), Some(_)) => {
+                format!("it needs either cron (with an optional zone) or {every}")
+            }
             (Some(""), _) => "cron must not be empty".to_owned(),
             (_, Some(ms @ ..=0)) => format!("{every} must be positive, not {ms}"),
             (None, _) if has_zone => format!("zone applies only to cron, not to {every}"),

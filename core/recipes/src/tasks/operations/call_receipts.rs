@@ -30,7 +30,7 @@ use crate::tasks::record::call_receipt::{parent_of, receipt_of};
 /// The maximum number of receipts that are written concurrently.
 const MAX_IN_FLIGHT: usize = 256;
 /// The maximum number of receipts that one multi deletes.
-pub(super) const MAX_DELETIONS: usize = 512;
+const MAX_DELETIONS: usize = 512;
 /// Stands for a task that was deleted before its ID was recorded. No task has this ID.
 const DELETED_TASK: &str = "t-0";
 

@@ -152,6 +152,7 @@ impl DeadTask {
                 turn: 0,
                 not_before,
                 delay,
+                waited: 0,
                 apart: 0,
                 cancelled_run,
                 ..scheduling

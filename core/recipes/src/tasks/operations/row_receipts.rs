@@ -1,31 +1,69 @@
-//! Reads, writes and expires the receipts of the rows of an outbox.
+//! Reads and writes the receipts of the rows of an outbox.
 //!
-//! A receipt is an empty znode that is created in the same multi as its row's task, so at most one
-//! request for a row succeeds. Its path depends only on the row's ID. That multi also writes the
-//! receipt's folder, whose modification time is therefore that of its newest receipt.
+//! A receipt is a znode that is created in the same multi as its row's task, so at most one request
+//! for a row succeeds. Its path depends only on the row's ID. That multi also writes the receipt's
+//! folder, whose modification time is therefore that of its newest receipt.
+//!
+//! A receipt is *held* until a relay has deleted the row, and is then *released*. Only then may it
+//! be removed early. Another relay may have read the row before that, so every removal starts a new
+//! [`Epoch`], and a relay submits a row only in the epoch in which it has read it.
+
+pub(crate) mod removal;
 
 use std::collections::BTreeSet;
 use std::iter::successors;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use pinfold_client::ErrorCode::{NoNode, NotEmpty};
-use pinfold_client::{Client, Error, MultiOp};
+use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::{Client, Error, MultiOp, Stat};
 
 use crate::base::bulk::{read_each, split_into_batches, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::znode::{create_persistent_op, none_if_missing, parent};
 use crate::tasks::layout::Layout;
-use crate::tasks::layout::listing::FULL_PAGE;
-use crate::tasks::model::options::millis;
-use crate::tasks::operations::call_receipts::MAX_DELETIONS;
 use crate::tasks::record::row_id::RowId;
 
 /// The number of folders above a receipt, up to `<root>/outbox`.
 const DEPTH: usize = 4;
-/// The maximum number of folders that are emptied concurrently.
-const MAX_FOLDERS_IN_FLIGHT: usize = 8;
+/// The data of a held receipt. Releasing it frees bytes, which succeeds on a full server.
+const HELD: &[u8] = b"held";
+/// The maximum number of receipts that one multi releases or deletes.
+const MAX_PER_REQUEST: usize = 512;
+
+/// The version of `<root>/outbox`, which changes before any receipt is removed.
+#[derive(Clone, Copy, Debug)]
+pub struct Epoch(i32);
+
+impl Epoch {
+    pub(crate) async fn read(client: &Client, layout: &Layout) -> Result<Epoch, Error> {
+        Ok(Epoch(client.exists(&layout.outbox()).await?.map_or(0, |stat| stat.version)))
+    }
+
+    /// Returns `true` if a submission has failed because its epoch has ended.
+    pub(crate) fn has_ended(layout: &Layout, error: &Error) -> bool {
+        error.is(BadVersion) && error.path() == Some(&layout.outbox())
+    }
+}
+
+/// What a receipt says about its row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RowState {
+    Held,
+    Released,
+    /// A relay of an earlier release has written the receipt.
+    Unknown,
+}
+
+impl RowState {
+    fn of(receipt: &Stat) -> RowState {
+        match (receipt.data_length, receipt.version) {
+            (0, 0) => RowState::Unknown,
+            (0, _) => RowState::Released,
+            _ => RowState::Held,
+        }
+    }
+}
 
 /// The receipts that a submission writes. It is empty unless the tasks come from an outbox.
 #[derive(Debug, Default)]
@@ -36,6 +74,8 @@ pub(crate) struct RowReceipts {
     missing: BTreeSet<String>,
     /// Those of them that a request creates.
     requested: BTreeSet<String>,
+    /// The operation that checks the epoch. Without it, the receipts are not held.
+    check: Option<MultiOp>,
 }
 
 impl RowReceipts {
@@ -53,6 +93,12 @@ impl RowReceipts {
         let missing = folders.into_iter().zip(&mut exists).filter(|(_, exists)| !exists);
         let missing = missing.map(|(folder, _)| folder.to_owned()).collect();
         Ok((exists.collect(), RowReceipts { missing, ..RowReceipts::default() }))
+    }
+
+    /// Holds the receipts, and writes them only in `epoch`.
+    pub(crate) fn in_epoch(self, layout: &Layout, epoch: Option<Epoch>) -> RowReceipts {
+        let check = epoch.map(|Epoch(version)| MultiOp::Check { path: layout.outbox(), version });
+        RowReceipts { check, ..self }
     }
 
     /// Adds the rows of the next task.
@@ -84,7 +130,7 @@ impl RowReceipts {
         client: &Client,
         indices: impl Iterator<Item = usize>,
     ) -> Vec<MultiOp> {
-        let RowReceipts { paths, missing, requested } = self;
+        let RowReceipts { paths, missing, requested, check } = self;
         let paths: Vec<_> = indices.filter_map(|index| paths.get(index)).flatten().collect();
         if paths.is_empty() || is_planted(client, Failpoint::SkipRowReceipts) {
             return Vec::new();
@@ -94,7 +140,9 @@ impl RowReceipts {
         let is_new = |it: &&str| missing.contains(*it) && requested.insert((*it).to_owned());
         let mut ops: Vec<_> = ancestors.into_iter().filter(is_new).map(creation).collect();
         ops.extend(folders.into_iter().map(|folder| MultiOp::set(folder, "", -1)));
-        ops.extend(paths.into_iter().map(|path| creation(path)));
+        ops.extend(check.clone().filter(|_| !is_planted(client, Failpoint::IgnoreReceiptEpoch)));
+        let data = Bytes::from_static(if check.is_some() { HELD } else { b"" });
+        ops.extend(paths.into_iter().map(|path| create_persistent_op(path.clone(), data.clone())));
         ops
     }
 
@@ -112,63 +160,23 @@ fn folders_of(receipt: &str) -> impl Iterator<Item = &str> {
     successors(Some(receipt), |path| Some(parent(path))).skip(1).take(DEPTH)
 }
 
-/// Deletes the folders of receipts that have not been written for `lifetime`.
-///
-/// Apart from those, it only reads the folders of periods that began at least that long ago.
-pub(crate) async fn expire(
-    client: &Client,
-    layout: &Layout,
-    lifetime: Duration,
-) -> Result<(), Error> {
-    let top = layout.row_receipts();
-    // This write reveals the servers' time, and succeeds in a full queue.
-    let Some(stat) = none_if_missing(client.set(&top, "", -1).await)? else { return Ok(()) };
-    let cutoff_ms = stat.mtime.saturating_sub_unsigned(millis(lifetime));
-    for period in children_before(client, &top, cutoff_ms).await? {
-        let folders = children_before(client, &period, cutoff_ms).await?;
-        let deletions = stream::iter(folders).map(|it| delete_folder(client, it, cutoff_ms));
-        let deletions = deletions.buffer_unordered(window(client, MAX_FOLDERS_IN_FLIGHT));
-        deletions.try_collect::<()>().await?;
-        delete_if_empty(client, &period).await?;
+/// Releases the receipts of rows that have been deleted.
+pub(crate) async fn release(client: &Client, layout: &Layout, rows: &[RowId]) -> Result<(), Error> {
+    let writes = rows.iter().map(|row| MultiOp::set(layout.row_receipt(row), "", -1));
+    for batch in split_into_batches(client, writes, MAX_PER_REQUEST) {
+        commit_existing(client, batch).await?;
     }
     Ok(())
 }
 
-/// Returns the paths of the children of `folder` that were last written before `cutoff_ms`.
-async fn children_before(
-    client: &Client,
-    folder: &str,
-    cutoff_ms: i64,
-) -> Result<Vec<String>, Error> {
-    let (names, _) = none_if_missing(client.get_children(folder).await)?.unwrap_or_default();
-    let paths: Vec<_> = names.iter().map(|name| format!("{folder}/{name}")).collect();
-    let stats = read_each(client, paths.clone(), Client::exists).await?;
-    let old = paths.into_iter().zip(stats);
-    Ok(old.filter_map(|(path, stat)| (stat??.mtime < cutoff_ms).then_some(path)).collect())
-}
-
-/// Deletes a folder and its receipts, but stops if a receipt is added or another relay deletes one.
-async fn delete_folder(client: &Client, folder: String, cutoff_ms: i64) -> Result<(), Error> {
-    loop {
-        let listed = none_if_missing(client.get_children_after(&folder, "", FULL_PAGE).await)?;
-        let Some((names, stat)) = listed.filter(|(_, stat)| stat.mtime < cutoff_ms) else {
-            return Ok(());
-        };
-        let deletions = names.iter().map(|name| MultiOp::delete(format!("{folder}/{name}"), -1));
-        for batch in split_into_batches(client, deletions, MAX_DELETIONS) {
-            if none_if_missing(client.multi(batch).await)?.is_none() {
-                return Ok(());
-            }
+/// Applies those of `ops` whose znode another relay has not deleted.
+async fn commit_existing(client: &Client, ops: Vec<MultiOp>) -> Result<(), Error> {
+    match client.multi(ops.clone()).await {
+        Err(error) if error.is(NoNode) => {
+            let commit = async |op| none_if_missing(client.multi(vec![op]).await).map(drop);
+            let commits = stream::iter(ops).map(commit);
+            commits.buffer_unordered(window(client, MAX_PER_REQUEST)).try_collect().await
         }
-        if names.len() >= stat.num_children.unsigned_abs() as usize {
-            return delete_if_empty(client, &folder).await;
-        }
-    }
-}
-
-async fn delete_if_empty(client: &Client, folder: &str) -> Result<(), Error> {
-    match client.delete(folder, -1).await {
-        Err(error) if error.is(NotEmpty) || error.is(NoNode) => Ok(()),
-        deleted => deleted,
+        committed => committed.map(drop),
     }
 }

@@ -51,8 +51,8 @@ impl<'de> Visitor<'de> for HeadVisitor {
                 failure_type, exclusive; limit, links
             } }
             read_field! { map, name, head.scheduling, Scheduling {
-                turn, not_before, delay, progress, from, assigned_attempt, unstarted, apart, offer,
-                ordinary, ended, alone, cancelled_run, follows
+                turn, not_before, delay, waited, progress, from, assigned_attempt, unstarted, apart,
+                offer, ordinary, ended, alone, cancelled_run, follows
             } }
             read_field! { map, name, head.history, History {
                 submitted, due, started, last, last_error_type, failed_on, declined_by,

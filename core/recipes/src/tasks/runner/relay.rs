@@ -4,25 +4,33 @@
 //! position in the table, because rows commit out of order. Any number of relays can work on one
 //! table, and each can be killed at any point. An election only saves polling.
 
+mod budget;
+pub(crate) mod database;
+mod mark;
 mod role;
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::mem::take;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
 use pinfold_client::Error;
 use pinfold_client::ErrorCode::QuotaExceeded;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use self::budget::{Budget, DEFAULT_MAX_RECEIPTS, EXPIRY_INTERVAL};
+pub use self::database::Database;
+use self::database::Listed;
+use self::mark::Mark;
 use self::role::{Role, campaign};
 use crate::base::retry::Backoff;
 use crate::tasks::handles::queue::TaskQueue;
-use crate::tasks::handles::queue::rows::{RowFate, RowOutcomes};
-use crate::tasks::model::outbox::query::{Columns, OutboxStats, Query, parse_answer};
+use crate::tasks::handles::queue::rows::{RelayedQueue, RowFate, RowOutcomes};
+use crate::tasks::model::outbox::query::{Columns, Query};
 use crate::tasks::model::outbox::row::Row;
 use crate::tasks::operations::submission::count_waiting;
+use crate::tasks::record::row_id::RowId;
 
 /// The maximum number of rows in a batch. SQLite before 3.32 allows only 999 parameters.
 pub const MAX_RELAYED_ROWS: usize = 500;
@@ -45,48 +53,13 @@ const SKIP_INTERVAL: Duration = Duration::from_millis(500);
 /// The minimum time between two warnings about the same obstacle.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-const RECEIPT_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
-/// The time between two searches for expired receipts.
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(300);
-
-/// The application's database, which answers each [`Query`] of a relay. Both are JSON text.
-#[derive(Clone)]
-pub struct Database(Arc<dyn Fn(String) -> BoxFuture<'static, String> + Send + Sync>);
-
-impl Database {
-    /// Wraps a function that passes a query to a binding, and returns the binding's answer.
-    pub fn new(ask: impl Fn(String) -> BoxFuture<'static, String> + Send + Sync + 'static) -> Self {
-        Database(Arc::new(ask))
-    }
-
-    /// Counts the rows of the outbox.
-    ///
-    /// # Errors
-    /// Returns the database's error.
-    pub async fn stats(&self) -> Result<OutboxStats, String> {
-        OutboxStats::parse(&self.ask(&Query::Count).await)
-    }
-
-    fn ask(&self, query: &Query) -> BoxFuture<'static, String> {
-        self.0(serde_json::json!(query).to_string())
-    }
-
-    async fn run(&self, query: Query) -> Result<Vec<Columns>, String> {
-        parse_answer(&self.ask(&query).await)
-    }
-
-    /// Runs a query that selects IDs and sizes.
-    async fn list(&self, query: Query) -> Result<Vec<(String, u64)>, String> {
-        let rows = self.run(query).await?.into_iter();
-        Ok(rows.map(|mut row| (row.text(), row.number().unwrap_or(0))).collect())
-    }
-}
-
 /// Relays one outbox table to one queue.
 pub struct Relay {
     queue: TaskQueue,
     table: String,
     database: Database,
+    max_receipts: u64,
+    budget: Budget,
 }
 
 /// The outcome of relaying the rows of one listing.
@@ -136,18 +109,25 @@ impl Skipped {
 impl Relay {
     /// Creates a relay. The name of the table only identifies the election and the log's lines.
     pub fn new(queue: TaskQueue, table: &str, database: Database) -> Relay {
-        Relay { queue, table: table.to_owned(), database }
+        let (max_receipts, budget) = (DEFAULT_MAX_RECEIPTS, Budget::default());
+        Relay { queue, table: table.to_owned(), database, max_receipts, budget }
     }
 
-    /// Relays rows and expires receipts until the future is dropped. It outlasts every error.
+    /// Sets the number of receipts above which the oldest are removed. 0 keeps the default.
+    #[must_use]
+    pub fn max_receipts(self, count: u64) -> Relay {
+        Relay { max_receipts: if count == 0 { self.max_receipts } else { count }, ..self }
+    }
+
+    /// Relays rows and removes receipts until the future is dropped. It outlasts every error.
     pub fn run(self) -> BoxFuture<'static, Infallible> {
         Box::pin(async move {
-            let ((elected, is_leader), caught_up) = (watch::channel(false), Notify::new());
+            let (elected, is_leader) = watch::channel(false);
             tokio::select! {
                 biased;
-                never = self.poll(is_leader, &caught_up) => never,
+                never = self.poll(is_leader) => never,
                 never = campaign(&self.queue, &self.table, elected) => never,
-                never = self.expire_receipts(&caught_up) => never,
+                never = self.budget.enforce(&self.queue, self.max_receipts) => never,
             }
         })
     }
@@ -157,14 +137,14 @@ impl Relay {
     pub fn run_once(self, ids: Vec<String>) -> BoxFuture<'static, ()> {
         let relayed = async move {
             let rows = self.database.list(Query::ListFirst(ids)).await?;
-            self.relay(&rows).await?.obstacle.map_or(Ok(()), Err)
+            self.relay(&rows, &mut Mark::default()).await?.obstacle.map_or(Ok(()), Err)
         };
         let log = |error| tracing::debug!(error, "leaving committed outbox rows to the workers");
         relayed.map(move |relayed| relayed.unwrap_or_else(log)).boxed()
     }
 
-    async fn poll(&self, mut is_leader: watch::Receiver<bool>, caught_up: &Notify) -> Infallible {
-        let (mut role, mut backoff) = (Role::default(), Backoff::new());
+    async fn poll(&self, mut is_leader: watch::Receiver<bool>) -> Infallible {
+        let (mut role, mut mark, mut backoff) = (Role::default(), Mark::default(), Backoff::new());
         let (mut skipped, mut warned_at) = (None::<Skipped>, None::<Instant>);
         let [mut moved_at, mut caught_up_at, mut skipped_at] = [Instant::now(); 3];
         loop {
@@ -174,12 +154,15 @@ impl Relay {
             let progress = match self.list(skipped.unwrap_or_default(), limit).await {
                 Ok(first) if !is_active => {
                     skipped = None;
-                    if !role.observe(first.into_iter().next().map(|(id, _)| id)) {
+                    if !role.observe(first.into_iter().next().map(|row| row.id)) {
                         drop(timeout(STANDBY_INTERVAL, is_leader.changed()).await);
                     }
                     continue;
                 }
-                Ok(rows) => self.relay(&rows).await.map(|it| (it, rows.len() == PAGE as usize)),
+                Ok(rows) => {
+                    self.renew_mark(&mut mark).await;
+                    self.relay(&rows, &mut mark).await.map(|it| (it, rows.len() == PAGE as usize))
+                }
                 Err(error) => Err(error),
             };
             let failed = |error| (Progress { obstacle: Some(error), ..Progress::default() }, false);
@@ -190,10 +173,9 @@ impl Relay {
                 moved_at = Instant::now();
                 backoff.reset();
             }
-            // A row that was submitted but not deleted must be deleted before its receipt is.
             if is_database_healthy && (!has_more || caught_up_at.elapsed() > EXPIRY_INTERVAL) {
                 caught_up_at = Instant::now();
-                caught_up.notify_waiters();
+                self.budget.on_caught_up();
             }
             if let Some(error) = &progress.obstacle
                 && warned_at.is_none_or(|at| at.elapsed() > WARNING_INTERVAL)
@@ -229,23 +211,35 @@ impl Relay {
     }
 
     /// Lists the first rows for which the queue has room.
-    async fn list(&self, skipped: Skipped, limit: u32) -> Result<Vec<(String, u64)>, String> {
+    async fn list(&self, skipped: Skipped, limit: u32) -> Result<Vec<Listed>, String> {
         let (client, layout) = self.queue.session();
         let waiting = count_waiting(&client, &layout).await.map_err(|error| error.to_string())?;
+        if skipped == Skipped::default() {
+            let first =
+                self.database.list(Query::List { waiting: 0, too_large: None, limit }).await?;
+            let has_room = |row: &Listed| row.max_waiting.is_some_and(|it| it == 0 || it > waiting);
+            if first.iter().all(has_room) {
+                return Ok(first);
+            }
+        }
         let (waiting, too_large) = (waiting.max(skipped.max_waiting), skipped.size);
         self.database.list(Query::List { waiting, too_large, limit }).await
     }
 
     /// Relays the listed rows in batches, up to the first batch in which a row must wait. Later
     /// rows could have the key of that row.
-    async fn relay(&self, mut listed: &[(String, u64)]) -> Result<Progress, String> {
-        let mut progress = Progress::default();
+    async fn relay(&self, mut listed: &[Listed], mark: &mut Mark) -> Result<Progress, String> {
+        let (queue, mut progress) = (RelayedQueue(&self.queue), Progress::default());
+        if !listed.is_empty() {
+            self.check_ownership().await?;
+        }
         while !listed.is_empty() {
             let batch = listed.split_off(..batch_len(listed)).unwrap_or_default();
-            let ids = batch.iter().map(|(id, _)| id.clone()).collect();
+            let epoch = queue.epoch().await.map_err(|error| error.to_string())?;
+            let ids = batch.iter().map(|row| row.id.clone()).collect();
             let rows = self.database.run(Query::Read(ids)).await?;
             let rows: Vec<_> = rows.into_iter().map(Columns::into_row).collect();
-            let RowOutcomes { fates, error } = self.queue.submit_rows(&rows).await;
+            let RowOutcomes { fates, error } = queue.submit(&rows, epoch).await;
             let (mut stored, mut first_waiting) = (Vec::new(), None);
             for (row, fate) in rows.into_iter().zip(fates) {
                 progress.has_moved |= fate != RowFate::Waits;
@@ -256,9 +250,9 @@ impl Relay {
                     RowFate::Failed(error) => self.fail(row.id, error).await?,
                 }
             }
-            if !stored.is_empty() {
-                self.database.run(Query::Delete(stored)).await?;
-            }
+            let count = stored.len();
+            self.delete(stored, mark).await?;
+            self.budget.on_batch(count, error.as_ref().is_some_and(|it| it.is(QuotaExceeded)));
             if let Some(row) = first_waiting {
                 progress.refused = Skipped::like(&row, error.as_ref());
                 progress.obstacle = error.map(|error| error.to_string());
@@ -274,23 +268,25 @@ impl Relay {
         self.database.run(Query::Fail { id, error }).await.map(drop)
     }
 
-    async fn expire_receipts(&self, caught_up: &Notify) -> Infallible {
-        loop {
-            caught_up.notified().await;
-            if let Err(error) = self.queue.expire_row_receipts(RECEIPT_LIFETIME).await {
-                tracing::warn!(%error, "cannot delete expired outbox receipts; retrying later");
-            }
-            sleep(EXPIRY_INTERVAL).await;
+    /// Deletes rows that have receipts, and releases those.
+    async fn delete(&self, ids: Vec<String>, mark: &mut Mark) -> Result<(), String> {
+        let Some(first) = ids.first() else { return Ok(()) };
+        if take(&mut mark.needs_row) {
+            // This fails if another relay has marked the table.
+            drop(self.database.run(Query::MarkWithRow(first.clone())).await);
         }
+        let rows: Vec<_> = ids.iter().flat_map(|id| RowId::parse(id)).collect();
+        self.database.run(Query::Delete(ids)).await?;
+        RelayedQueue(&self.queue).release(&rows).await.map_err(|error| error.to_string())
     }
 }
 
 /// Returns how many of the listed rows form the next batch, which is at least one.
-fn batch_len(listed: &[(String, u64)]) -> usize {
+fn batch_len(listed: &[Listed]) -> usize {
     let mut bytes = 0_u64;
-    let has_room = |(_, size): &&(String, u64)| {
+    let has_room = |row: &&Listed| {
         let before = bytes;
-        bytes = bytes.saturating_add(*size);
+        bytes = bytes.saturating_add(row.size);
         before < MAX_BATCH_BYTES
     };
     listed.iter().take(MAX_RELAYED_ROWS).take_while(has_room).count()

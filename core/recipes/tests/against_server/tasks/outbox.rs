@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use pinfold_client::ErrorCode::{NoAuth, QuotaExceeded};
 use pinfold_client::{Acl, Client, Options, Perms};
+use pinfold_recipes::internal::{RelayedQueue, Trimmer};
 use pinfold_recipes::outbox::RowFate::{Found, Submitted, Waits};
 use pinfold_recipes::outbox::{Row, RowId};
 use pinfold_recipes::{KeyUntil, MAX_PAYLOAD, TaskOptions, TaskQueue, ensure_path};
@@ -112,6 +113,26 @@ async fn receipts_expire_by_the_time_at_which_they_were_written() {
         queue.expire_row_receipts(Duration::ZERO).await.unwrap();
     }
     assert_eq!(queue.submit_rows(&late).await.fates, [Submitted]);
+}
+
+#[tokio::test]
+async fn only_released_receipts_go_early_and_a_stale_read_submits_nothing() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
+    let (relay, rows) = (RelayedQueue(&queue), plain_rows(3));
+    let stale = relay.epoch().await.unwrap();
+    assert_eq!(queue.submit_rows(&rows[..1]).await.fates, [Submitted]);
+    assert_eq!(relay.submit(&rows[1..], stale).await.fates, [Submitted, Submitted]);
+    relay.release(&[RowId::parse(&format!("{:032x}", 2)).unwrap()]).await.unwrap();
+    relay.trim(&mut Trimmer::default(), u64::MAX).await.unwrap();
+
+    let outcomes = relay.submit(&rows, stale).await;
+    assert_eq!((outcomes.fates, outcomes.error), (vec![Found, Found, Waits], None));
+    assert_eq!(waiting(&queue).await, 3);
+    sleep(Duration::from_millis(2)).await;
+    queue.expire_row_receipts(Duration::ZERO).await.unwrap();
+    let fates = relay.submit(&rows, relay.epoch().await.unwrap()).await.fates;
+    assert_eq!(fates, [Submitted, Found, Submitted], "a held receipt must outlive its day");
 }
 
 #[tokio::test]

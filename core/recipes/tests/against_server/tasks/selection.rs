@@ -86,7 +86,7 @@ async fn selection_misses_no_job_that_is_retried_meanwhile() {
     let operator = TaskQueue::new(fixture.client().await, &root);
     let moves = futures::future::join_all(tasks.iter().map(async |task| {
         for _ in 0..20 {
-            assert!(operator.cancel(task).await.unwrap());
+            assert!(operator.cancel(task, "").await.unwrap());
             assert!(operator.retry(task).await.unwrap());
         }
     }));

@@ -25,8 +25,8 @@ class OwnConnection(ABC):
     syntax: Syntax
 
     @abstractmethod
-    def execute(self, sql: str, parameters: Parameters | None) -> Rows:
-        """Runs a statement and commits.
+    def execute(self, sql: str, parameters: Parameters | None, prelude: Sequence[str]) -> Rows:
+        """Runs the statements of ``prelude`` and then ``sql`` in one transaction, and commits.
 
         A query commits too, so that the next one gets a new snapshot and no lock outlasts it.
         """

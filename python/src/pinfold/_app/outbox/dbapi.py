@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from typing import Any
 
+from . import asyncpg
 from .database import Database, OwnConnection, Parameters, Rows, Syntax, Transaction, library_of
 
 _DRIVERS = {
@@ -16,13 +17,15 @@ _DRIVERS = {
     "pymysql": Syntax("mysql", "format"),
     "MySQLdb": Syntax("mysql", "format"),
 }
-DRIVER_NAMES = ", ".join(_DRIVERS)
+DRIVER_NAMES = ", ".join([*_DRIVERS, "asyncpg"])
 
 
 def syntax_of(connection: Any) -> Syntax | None:
     """Returns the syntax of a connection, or ``None`` if it is not one of a known driver."""
     if not hasattr(connection, "cursor") or not hasattr(connection, "commit"):
         return None
+    if getattr(getattr(connection, "cursor_factory", None), "__name__", "").endswith("RawCursor"):
+        return Syntax("postgresql", "numeric_dollar")
     if (syntax := _syntax_of_class(connection)) is not None:
         return syntax
     if inspect.iscoroutinefunction(connection.commit):
@@ -41,14 +44,25 @@ class DriverConnection(OwnConnection):
 
     def __init__(self, connection: Any, syntax: Syntax) -> None:
         self._connection, self.syntax = connection, syntax
+        self._is_fresh = True
 
-    def execute(self, sql: str, parameters: Parameters | None) -> Rows:
+    def execute(self, sql: str, parameters: Parameters | None, prelude: Sequence[str]) -> Rows:
         with closing(self._connection.cursor()) as cursor:
-            if parameters is None:
-                cursor.execute(sql)
-            else:
+            if self._is_fresh:
+                # The application's code may have begun a transaction while it connected.
+                self._connection.commit()
+                self._is_fresh = False
+            is_autocommit = getattr(self._connection, "autocommit", None) is True
+            is_explicit = is_autocommit and self.syntax.dialect == "postgresql"
+            for setting in ["BEGIN", *prelude] if is_explicit else prelude:
+                cursor.execute(setting)
+            if parameters:
                 cursor.execute(sql, tuple(parameters))
+            else:
+                cursor.execute(sql)
             rows = cursor.fetchall() if cursor.description else []
+            if is_explicit:
+                cursor.execute("COMMIT")
         self._connection.commit()
         return [list(row.values() if isinstance(row, Mapping) else row) for row in rows]
 
@@ -64,13 +78,13 @@ class DriverDatabase(Database):
 
     def connect(self) -> OwnConnection:
         connection = self._function()
-        if inspect.iscoroutine(connection):
-            connection.close()
-        elif (syntax := syntax_of(connection)) and not _is_async(connection):
+        if inspect.isawaitable(connection):
+            return asyncpg.AsyncpgConnection(connection)
+        if (syntax := syntax_of(connection)) and not _is_async(connection):
             return DriverConnection(connection, syntax)
         raise TypeError(
             f"the function of the outbox returned {type(connection).__name__}, but must return a "
-            f"new blocking connection of {DRIVER_NAMES}; with SQLAlchemy, pass the engine instead"
+            f"new connection of {DRIVER_NAMES}; with SQLAlchemy, pass the engine instead"
         )
 
 

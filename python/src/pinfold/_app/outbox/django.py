@@ -30,6 +30,10 @@ class DjangoDatabase(Database):
 
     def connect(self) -> OwnConnection:
         connection = import_module("django.db").connections.create_connection(self._alias)
+        # The connections of an alias share one pool, and jobs may need all of it.
+        options = {**connection.settings_dict["OPTIONS"]}
+        options.pop("pool", None)
+        connection.settings_dict = {**connection.settings_dict, "OPTIONS": options}
         return DriverConnection(connection, syntax_of(connection))
 
     def may_hold(self, transaction: Transaction) -> bool:

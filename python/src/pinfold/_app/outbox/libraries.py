@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Coroutine
 from typing import Any, Protocol
 
-from . import dbapi, django, sqlalchemy
+from . import asyncpg, dbapi, django, sqlalchemy
 from .database import Database, Transaction, library_of
 
 
@@ -15,6 +15,13 @@ class AsyncConnection(Protocol):
 
     def commit(self) -> Awaitable[object]:
         """Commits the transaction."""
+
+
+class AsyncpgConnection(Protocol):
+    """A connection of asyncpg."""
+
+    def is_in_transaction(self) -> bool:
+        """Returns whether a transaction is open."""
 
 
 def database_of(value: Any) -> Database:
@@ -26,23 +33,33 @@ def database_of(value: Any) -> Database:
             return sqlalchemy.EngineDatabase(value)
     # A connection of sqlite3 is callable too.
     elif callable(value) and not hasattr(value, "cursor"):
-        if inspect.iscoroutinefunction(value):
-            raise TypeError("the function of an outbox cannot be async, because a thread calls it")
         return dbapi.DriverDatabase(value)
     raise TypeError(
         "app.outbox takes an SQLAlchemy engine, a connection of Django, or a function that opens a "
-        f"new DB-API connection, not {type(value).__name__}"
+        f"new connection, not {type(value).__name__}"
     )
 
 
 def is_async(connection: Any) -> bool:
     """Returns whether the statements of a connection or a session must be awaited."""
-    return inspect.iscoroutinefunction(getattr(_owner_of(connection), "commit", None))
+    commit = getattr(_owner_of(connection), "commit", None)
+    return inspect.iscoroutinefunction(commit) or asyncpg.is_connection(connection)
+
+
+def require_await(connection: Any, writing: Coroutine[Any, Any, None]) -> None:
+    """Keeps a commit from leaving out the job of a ``submit_in`` that is never awaited."""
+    if asyncpg.is_connection(connection):
+        writing.close()
+        raise TypeError("with a connection of asyncpg, use `await task.submit_in_async(...)`")
+    if "sqlalchemy" in library_of(connection):
+        sqlalchemy.require_start(connection, writing)
 
 
 async def transaction_of(connection: Any) -> Transaction:
     """Returns the transaction of a connection, a cursor or a session."""
     connection = _owner_of(connection)
+    if asyncpg.is_connection(connection):
+        return asyncpg.AsyncpgTransaction(connection)
     if _is_of_django(connection):
         return django.DjangoTransaction(connection)
     is_of_sqlalchemy = "sqlalchemy" in library_of(connection)

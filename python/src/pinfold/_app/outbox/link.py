@@ -29,12 +29,15 @@ class Link:
         """Returns the table in the syntax of the connection."""
         return self._outbox._table_in(self._outbox._database.syntax or self._open().syntax)
 
-    def execute(self, statement: Statement) -> Rows:
-        """Runs a statement in a transaction of its own, and returns its rows."""
+    def execute(self, statement: Statement, limit_ms: int = 0) -> Rows:
+        """Runs a statement in a transaction of its own, and returns its rows.
+
+        The database cancels it after ``limit_ms``, unless that is 0.
+        """
         with delaying_forks():
             try:
-                connection = self._open()
-                rows = connection.execute(*statement(self.table()))
+                connection, table = self._open(), self.table()
+                rows = connection.execute(*statement(table), table.prelude(limit_ms))
             except BaseException:
                 self.close()
                 raise
@@ -43,12 +46,12 @@ class Link:
                 self.close()
             return rows
 
-    def answer(self, request: str) -> str:
+    def answer(self, request: str, limit_ms: int) -> str:
         """Runs a request of the core's relay, and returns its rows or its error as JSON."""
         if self._outbox._database.is_in_memory:
             return to_error("a relay cannot read an in-memory database; use a file, or a test mode")
         try:
-            return to_answer(self.execute(lambda table: table.statement(request)))
+            return to_answer(self.execute(lambda table: table.statement(request), limit_ms))
         except Exception as error:
             return to_error(f"{type(error).__name__}: {error}")
 

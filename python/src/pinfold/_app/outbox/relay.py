@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 from _thread import start_new_thread
 from collections.abc import Callable, Iterator, Sequence
@@ -32,14 +33,15 @@ class Relay:
     def __init__(self, client: Client, outbox: Outbox, ids: Sequence[str] = ()) -> None:
         """With ``ids``, the relay moves those rows and ends. Otherwise it runs until closed."""
         self._client = client
-        op = Op.recipe("task_queue_relay", outbox._app.root, outbox._name, ids)
+        max_receipts = outbox._app._retention.limits["max_receipts"]
+        op = Op.recipe("task_queue_relay", outbox._app.root, outbox._name, max_receipts, ids)
         self._handle = client._submit(op)
 
     def run(self, link: Link | TimedLink, timeout: float | None = None) -> None:
         """Answers the relay's requests until it ends. ``timeout`` limits the wait for each."""
         answer = ""
-        while (request := self._call("next", answer, timeout=timeout)) is not None:
-            answer = link.answer(request)
+        while (query := self._call("next", answer, timeout=timeout)) is not None:
+            answer = link.answer(**json.loads(query))
 
     def close(self) -> None:
         """Ends the relay. Any thread may call this method."""
@@ -96,5 +98,5 @@ class Answerer:
             except Empty:
                 link.close()
                 continue
-            answer = link.answer(query["request"])
+            answer = link.answer(query["request"], query.get("limit_ms", 0))
             self._send({"type": "answer", "query": query["query"], "answer": answer})

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+import inspect
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import ExitStack
 from functools import partial
 from importlib import import_module
@@ -74,8 +75,8 @@ class _PoolConnection(OwnConnection):
         result: T = self._loop.run_until_complete(spawn(function))
         return result
 
-    def execute(self, sql: str, parameters: Parameters | None) -> Rows:
-        return self._run(partial(self._driver.execute, sql, parameters))
+    def execute(self, sql: str, parameters: Parameters | None, prelude: Sequence[str]) -> Rows:
+        return self._run(partial(self._driver.execute, sql, parameters, prelude))
 
     def close(self) -> None:
         self._resources.close()
@@ -90,6 +91,32 @@ async def transaction_of(value: Any) -> Transaction | None:
         return _transaction_of(value, None)
     transaction: Transaction | None = await value.run_sync(_transaction_of, value)
     return transaction
+
+
+_unstarted: WeakKeyDictionary[object, list[Coroutine[Any, Any, None]]] = WeakKeyDictionary()
+
+
+def require_start(value: Any, writing: Coroutine[Any, Any, None]) -> None:
+    """Makes the next commit of an asyncio session or connection raise if ``writing`` is unused."""
+    value = value() if hasattr(value, "session_factory") else value
+    is_session = hasattr(value, "sync_session")
+    owner = value.sync_session if is_session else getattr(value, "sync_connection", None)
+    if owner is None:
+        return
+    if owner not in _unstarted:
+        event = "before_commit" if is_session else "commit"
+        import_module("sqlalchemy.event").listen(owner, event, _check_started)
+    _unstarted[owner] = [*filter(_is_unstarted, _unstarted.get(owner, ())), writing]
+
+
+def _is_unstarted(writing: Coroutine[Any, Any, None]) -> bool:
+    return inspect.getcoroutinestate(writing) == inspect.CORO_CREATED
+
+
+def _check_started(owner: object) -> None:
+    writings, _unstarted[owner] = _unstarted[owner], []
+    if any(map(_is_unstarted, writings)):
+        raise RuntimeError("submit_in was not awaited, so the commit would not include its job")
 
 
 def _transaction_of(value: Any, async_form: Any) -> Transaction | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from _thread import start_new_thread
 from contextlib import closing, suppress
 from queue import Empty, SimpleQueue
@@ -13,9 +12,8 @@ from .link import Link, to_error
 if TYPE_CHECKING:
     from .outbox import Outbox
 
-_TIME_LIMIT_SECONDS = 10.0
-_RAISED_SECONDS = 600.0
-"""How long the limit stays raised after a statement has exceeded it."""
+_CANCEL_SECONDS = 1.0
+"""How long after its time limit a statement is abandoned, if the database has not cancelled it."""
 _CLOSE_SECONDS = 2.0
 """How long :meth:`TimedLink.close` waits for the connection to close."""
 
@@ -24,30 +22,26 @@ class TimedLink:
     """Abandons a statement that takes too long. The core repeats it, which is safe.
 
     DB-API has no way to interrupt a statement, so each connection has a thread that is abandoned
-    with it. The statement may only be slow, so the limit then doubles for a while.
+    with it.
     """
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
         self._thread: _LinkThread | None = None
-        self._limit, self._raised_until = _TIME_LIMIT_SECONDS, 0.0
 
-    def answer(self, request: str) -> str:
+    def answer(self, request: str, limit_ms: int) -> str:
         """Runs a request like :meth:`Link.answer`."""
-        if time.monotonic() > self._raised_until:
-            self._limit = _TIME_LIMIT_SECONDS
         try:
             thread = self._thread = self._thread or _LinkThread(self._outbox)
         except RuntimeError as error:
             return to_error(f"cannot start the thread of the connection: {error}")
-        thread.requests.put(request)
+        thread.requests.put((request, limit_ms))
         with suppress(Empty):
-            return thread.answers.get(timeout=self._limit)
+            return thread.answers.get(
+                timeout=limit_ms / 1000 + _CANCEL_SECONDS if limit_ms else None
+            )
         self.close(wait=False)
-        problem = f"the database has not answered within {self._limit:g} seconds"
-        self._limit *= 2
-        self._raised_until = time.monotonic() + _RAISED_SECONDS
-        return to_error(problem)
+        return to_error(f"the database has not answered within {limit_ms / 1000:g} seconds")
 
     def close(self, *, wait: bool = True) -> None:
         """Closes the connection after its statement. The next request opens another one."""
@@ -62,7 +56,7 @@ class _LinkThread:
     """Answers each request. After ``None``, it closes its connection and answers a last time."""
 
     def __init__(self, outbox: Outbox) -> None:
-        self.requests: SimpleQueue[str | None] = SimpleQueue()
+        self.requests: SimpleQueue[tuple[str, int] | None] = SimpleQueue()
         self.answers: SimpleQueue[str] = SimpleQueue()
         # `pinfold work` imports this module before gevent can replace the function and the queue.
         start_new_thread(self._run, (outbox,))
@@ -70,5 +64,5 @@ class _LinkThread:
     def _run(self, outbox: Outbox) -> None:
         with closing(Link(outbox)) as link:
             while (request := self.requests.get()) is not None:
-                self.answers.put(link.answer(request))
+                self.answers.put(link.answer(*request))
         self.answers.put("")

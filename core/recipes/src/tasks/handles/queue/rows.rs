@@ -12,11 +12,13 @@ use pinfold_client::{Client, Error, ErrorKind};
 
 use super::{Inner, TaskQueue};
 use crate::base::payload::max_payload;
+use crate::base::retry::retry_on_disconnect;
 use crate::tasks::model::outbox::row::{Row, RowJob};
 use crate::tasks::operations::call_receipts::is_receipt_conflict;
 use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::inputs::check_inputs;
-use crate::tasks::operations::row_receipts::{RowReceipts, expire};
+use crate::tasks::operations::row_receipts::removal::{Trimmer, expire, reach};
+use crate::tasks::operations::row_receipts::{Epoch, RowReceipts, release};
 use crate::tasks::operations::submission::{Submission, count_waiting};
 use crate::tasks::record::row_id::RowId;
 
@@ -45,7 +47,7 @@ pub enum RowFate {
 pub struct RowOutcomes {
     /// The fate of each row.
     pub fates: Vec<RowFate>,
-    /// The reason why rows wait, unless that is their `max_waiting`.
+    /// The reason why rows wait, unless that is their `max_waiting` or the end of the epoch.
     pub error: Option<Error>,
 }
 
@@ -60,18 +62,71 @@ struct Candidate {
 
 struct RowBatch<'a> {
     queue: &'a Inner,
+    epoch: Option<Epoch>,
     /// The candidates, in the order of the rows.
     pending: VecDeque<Candidate>,
     outcomes: RowOutcomes,
 }
 
+/// The steps by which a relay moves rows into a queue, and maintains their receipts.
+#[derive(Clone, Copy)]
+pub struct RelayedQueue<'a>(pub &'a TaskQueue);
+
+impl RelayedQueue<'_> {
+    /// Returns the current epoch, which a relay must read before it reads rows.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn epoch(self) -> Result<Epoch, Error> {
+        let (client, layout) = self.0.session();
+        Epoch::read(&client, &layout).await
+    }
+
+    /// Submits each row that has no receipt, and holds the new receipts. Rows with the same key
+    /// take effect in their order. If `epoch` has ended, the rows wait.
+    pub async fn submit(self, rows: &[Row], epoch: Epoch) -> RowOutcomes {
+        self.0.submit_rows_in(rows, Some(epoch)).await
+    }
+
+    /// Releases the receipts of rows that have been deleted.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails for another reason than a disconnect.
+    pub async fn release(self, rows: &[RowId]) -> Result<(), Error> {
+        let (client, layout) = self.0.session();
+        retry_on_disconnect(&client, || release(&client, &layout, rows)).await
+    }
+
+    /// Removes the released receipts among the oldest `excess` znodes.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails.
+    pub async fn trim(self, trimmer: &mut Trimmer, excess: u64) -> Result<(), Error> {
+        let (client, layout) = self.0.session();
+        trimmer.trim((&client, &layout), excess).await
+    }
+
+    /// Returns the time for which every relayed row still has its receipt, if any row was relayed.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn reach(self) -> Result<Option<Duration>, Error> {
+        let (client, layout) = self.0.session();
+        reach(&client, &layout).await
+    }
+}
+
 impl TaskQueue {
-    /// Submits each row that has no receipt. Rows with the same key take effect in their order.
+    /// Submits each row that has no receipt. The new receipts can only expire.
     #[doc(hidden)]
     pub async fn submit_rows(&self, rows: &[Row]) -> RowOutcomes {
+        self.submit_rows_in(rows, None).await
+    }
+
+    async fn submit_rows_in(&self, rows: &[Row], epoch: Option<Epoch>) -> RowOutcomes {
         let queue = &*self.inner();
         let outcomes = RowOutcomes { fates: vec![RowFate::Waits; rows.len()], error: None };
-        let mut batch = RowBatch { queue, pending: VecDeque::new(), outcomes };
+        let mut batch = RowBatch { queue, epoch, pending: VecDeque::new(), outcomes };
         if let Err(error) = Box::pin(batch.run(rows)).await {
             batch.outcomes.error = Some(error);
         }
@@ -107,6 +162,9 @@ impl RowBatch<'_> {
             let submitted = self.submit(&tasks, receipts).await;
             let fate = match submitted {
                 Ok(()) => Some(RowFate::Submitted),
+                Err(error) if Epoch::has_ended(layout, &error) => {
+                    return self.drop_stored().await.map(drop);
+                }
                 Err(error) if is_receipt_conflict(layout, &error) && conflicts < MAX_CONFLICTS => {
                     conflicts += 1;
                     None
@@ -162,7 +220,7 @@ impl RowBatch<'_> {
             self.set_fate(position, RowFate::Found);
         }
         self.drop_decided();
-        Ok(receipts)
+        Ok(receipts.in_epoch(layout, self.epoch))
     }
 
     /// Fails the candidates that depend on a task that does not exist.

@@ -107,12 +107,13 @@ impl Metadata {
         // nor its start deadline.
         let has_waited = seen.is_none() && !ready.waited.is_zero();
         let due_since = if has_waited { ago(ready.age) } else { queued };
+        let remaining = limit.saturating_sub(Duration::from_millis(ready.head.scheduling.waited));
         Metadata {
             profile,
             queued,
             // A task that a worker has given back keeps its claim to a promotion.
             since: due.filter(|_| ready.waited.is_zero()).unwrap_or_else(|| ago(ready.waited)),
-            expires: if limit.is_zero() { Moment::NEVER } else { due_since.plus(limit) },
+            expires: if limit.is_zero() { Moment::NEVER } else { due_since.plus(remaining) },
             generation,
             version: ready.version,
             priority: ready.head.options.priority,

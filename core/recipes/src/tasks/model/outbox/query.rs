@@ -12,8 +12,8 @@ use super::row::Row;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Query {
-    /// Selects the ID and the size of the first rows that can be submitted now. A row is skipped if
-    /// it must wait, or if an earlier row with its key must.
+    /// Selects the ID, the size and `max_waiting` of the first rows that can be submitted now. A
+    /// row is skipped if it must wait, or if an earlier row with its key must.
     List {
         /// The number of waiting jobs in the queue, which a row's `max_waiting` must exceed.
         waiting: u64,
@@ -22,7 +22,7 @@ pub enum Query {
         /// The maximum number of rows.
         limit: u32,
     },
-    /// Selects the ID and the size of those of these rows that no row with their key precedes.
+    /// Selects the same columns of those of these rows that no row with their key precedes.
     ListFirst(Vec<String>),
     /// Selects these rows in the order of their insertion.
     Read(Vec<String>),
@@ -39,6 +39,13 @@ pub enum Query {
     },
     /// Selects the [`OutboxStats`].
     Count,
+    /// Selects the number of marks that say that permanent servers use the table, and the other
+    /// schemas in which a table of the same name has no mark.
+    CountMarks,
+    /// Marks the table with a view. It has no effect, or fails, without the privilege for that.
+    MarkWithView,
+    /// Marks the table by turning this row, which has been submitted, into one that no App owns.
+    MarkWithRow(String),
 }
 
 /// The reply of a binding to a [`Query`].
@@ -67,6 +74,10 @@ impl Columns {
             Some(Value::String(text)) => text,
             other => other.unwrap_or_default().to_string(),
         }
+    }
+
+    pub(crate) fn optional_text(&mut self) -> Option<String> {
+        self.0.next()?.as_str().map(str::to_owned)
     }
 
     /// Takes a number, which some drivers return as text. A negative one becomes 0.

@@ -54,12 +54,20 @@ impl Row {
         })
     }
 
-    /// Returns the job, as submitted at `now_ms`. Its delay counts from the insertion of the row.
+    /// Returns the job, as submitted at `now_ms`. Its delay and its start deadline count from the
+    /// insertion of the row.
     pub(crate) fn decode(&self, now_ms: i64, max_payload: usize) -> Result<RowJob, Error> {
         let mut options = TaskOptions::from_column(&self.options)?;
         options.name = Some(self.task.clone()).filter(|name| !name.is_empty());
+        let since_not_before = now_ms.saturating_sub(options.not_before_ms.unwrap_or(0));
+        let due_ms = (self.age_ms.saturating_sub(options.delay_ms))
+            .min(since_not_before.try_into().unwrap_or(0));
         options.delay_ms = options.delay_ms.saturating_sub(self.age_ms);
-        let (head, policy) = validate(self.payload.as_bytes(), &options, now_ms, max_payload)?;
+        let (mut head, policy) = validate(self.payload.as_bytes(), &options, now_ms, max_payload)?;
+        // The deadline of a job with inputs starts when they are done.
+        if head.options.limits.start > 0 && !head.options.links.has_dependencies() {
+            head.scheduling.waited = due_ms;
+        }
         Ok(RowJob { head, payload: Bytes::copy_from_slice(self.payload.as_bytes()), policy })
     }
 

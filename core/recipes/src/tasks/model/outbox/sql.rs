@@ -14,6 +14,10 @@ use crate::tasks::record::row_id::RowId;
 const MAX_NAME: usize = 63;
 /// The maximum length of an App's root, in characters. MySQL cannot index much more.
 const MAX_ROOT: usize = 512;
+/// Follows the name of the table in that of the view that marks it.
+const MARK_SUFFIX: &str = "_in_use";
+/// The ID of the row that marks the table if the view cannot be created.
+const MARK_ID: &str = "in_use";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Dialect {
@@ -27,6 +31,13 @@ impl Dialect {
     /// application shares its connection with the relay, that transaction may still roll back.
     fn only_committed(self) -> &'static str {
         if self == Dialect::Postgresql { " AND txid_current_if_assigned() IS NULL" } else { "" }
+    }
+
+    /// Quotes the name of a table or a view, and that of its schema.
+    fn qualify(self, schema: &Option<String>, name: &str) -> String {
+        let mark = if self == Dialect::Mysql { "`" } else { "\"" };
+        let quote = |part: &str| format!("{mark}{}{mark}", part.replace(mark, &mark.repeat(2)));
+        Vec::from_iter(schema.as_deref().into_iter().chain([name]).map(quote)).join(".")
     }
 
     /// Returns an expression for the current time, in milliseconds since the Unix epoch.
@@ -66,6 +77,8 @@ pub struct OutboxTable {
     root: String,
     /// The quoted name.
     name: String,
+    /// The unquoted names of the schema and of the table.
+    parts: (Option<String>, String),
     dialect: Dialect,
     placeholder: Placeholder,
 }
@@ -109,7 +122,14 @@ impl OutboxTable {
                 "the App's root has {length} characters; an outbox needs fewer than {MAX_ROOT}"
             )));
         }
-        Ok(OutboxTable { root, name: quote(name, dialect)?, dialect, placeholder })
+        let parts = split_name(name)?;
+        Ok(OutboxTable {
+            root,
+            name: dialect.qualify(&parts.0, &parts.1),
+            parts,
+            dialect,
+            placeholder,
+        })
     }
 
     /// Returns the statement that creates the table unless it exists. It has no parameters.
@@ -160,7 +180,7 @@ impl OutboxTable {
         let mut binder = Binder::new(self);
         let texts = binder.list([row.id, self.root.clone(), row.task, row.payload, row.options]);
         let numbers = binder.list([key, Some(row.max_waiting.into()), Some(size)]);
-        let (table, now) = (self.escaped_name(), self.dialect.now_ms());
+        let (table, now) = (self.escape(&self.name), self.dialect.now_ms());
         Ok(binder.finish(format!(
             "INSERT INTO {table} (id, queue, task, payload, options, key_hash, max_waiting, size, \
              created_ms) VALUES ({texts}, {numbers}, {now})"
@@ -169,9 +189,15 @@ impl OutboxTable {
 
     /// Returns the statement for `query`.
     pub fn statement(&self, query: &Query) -> Statement {
-        let (table, now) = (self.escaped_name(), self.dialect.now_ms());
+        let (table, now) = (self.escape(&self.name), self.dialect.now_ms());
         let mut binder = Binder::new(self);
         let sql = match query {
+            // No row must wait. Unlike the general form, this one is linear under any plan.
+            Query::List { waiting: 0, too_large: None, limit } => format!(
+                "SELECT id, size, max_waiting FROM {table} WHERE queue = {} AND error IS NULL \
+                 ORDER BY seq LIMIT {limit}",
+                binder.bind(&*self.root)
+            ),
             &Query::List { waiting, too_large, limit } => {
                 let queue = binder.bind(&*self.root);
                 let [waits, earlier_waits] = ["r", "e"].map(|row| {
@@ -220,8 +246,108 @@ impl OutboxTable {
                  FROM {table} WHERE queue = {}",
                 binder.bind(&*self.root)
             ),
+            Query::CountMarks => self.count_marks(&mut binder),
+            Query::MarkWithView => self.create_view(),
+            Query::MarkWithRow(id) => format!(
+                "UPDATE {table} SET id = '{MARK_ID}', queue = '', task = '', payload = '', \
+                 options = '', key_hash = NULL WHERE id = {}",
+                binder.bind(&**id)
+            ),
         };
         binder.finish(sql)
+    }
+
+    /// Returns the statements that precede each [`Query`] in a transaction of the relay's own. They
+    /// have no parameters. They undo the application's settings, and let the database cancel a
+    /// query that takes longer than `limit_ms`, unless that is 0.
+    pub fn prelude(&self, limit_ms: u64) -> Vec<String> {
+        let seconds = limit_ms.div_ceil(1_000);
+        match self.dialect {
+            // A plan that was cached for the empty table would read all rows for each one.
+            Dialect::Postgresql => vec![
+                "SET TRANSACTION ISOLATION LEVEL READ COMMITTED".to_owned(),
+                format!(
+                    "SELECT set_config('statement_timeout', '{limit_ms}', true), CASE WHEN \
+                     current_setting('plan_cache_mode', true) IS NOT NULL THEN \
+                     set_config('plan_cache_mode', 'force_custom_plan', true) END"
+                ),
+            ],
+            Dialect::Sqlite => vec!["PRAGMA read_uncommitted = 0".to_owned()],
+            // Only MySQL reads the first comment, and only MariaDB the second.
+            Dialect::Mysql => {
+                let limits = format!(
+                    ", lock_wait_timeout = {seconds}, innodb_lock_wait_timeout = {seconds} \
+                     /*!50708 , max_execution_time = {limit_ms} */ \
+                     /*M! , max_statement_time = {seconds} */"
+                );
+                let limits = if limit_ms == 0 { "" } else { &limits };
+                vec![
+                    "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED".to_owned(),
+                    format!("SET SESSION sql_safe_updates = 0{limits}"),
+                ]
+            }
+        }
+    }
+
+    fn view_name(&self) -> String {
+        let table = &self.parts.1;
+        format!(
+            "{}{MARK_SUFFIX}",
+            &table[..table.floor_char_boundary(MAX_NAME - MARK_SUFFIX.len())]
+        )
+    }
+
+    /// Returns a statement without parameters, so its percent signs are not escaped.
+    fn create_view(&self) -> String {
+        let view = self.dialect.qualify(&self.parts.0, &self.view_name());
+        let create = format!("CREATE VIEW {view} AS SELECT 1 AS permanent_servers");
+        match self.dialect {
+            // An error would abort the application's transaction on a shared connection.
+            Dialect::Postgresql => {
+                let block = format!("BEGIN {create}; EXCEPTION WHEN OTHERS THEN NULL; END");
+                format!("DO E'{}'", block.replace('\\', "\\\\").replace('\'', "''"))
+            }
+            _ => create,
+        }
+    }
+
+    fn count_marks(&self, binder: &mut Binder) -> String {
+        let ((schema, table), view) = (&self.parts, self.view_name());
+        let (views, copies) = match self.dialect {
+            Dialect::Postgresql => {
+                let mut text = |value: &str| format!("CAST({} AS TEXT)", binder.bind(value));
+                let views =
+                    format!("COUNT(to_regclass({}))", text(&self.dialect.qualify(schema, &view)));
+                let copies = schema.is_none().then(|| {
+                    format!(
+                        "(SELECT string_agg(CAST(CAST(t.relnamespace AS REGNAMESPACE) AS TEXT), \
+                         ', ') FROM pg_class t WHERE t.relname = {} AND t.oid <> to_regclass({}) \
+                         AND NOT EXISTS (SELECT 1 FROM pg_class v WHERE v.relname = {} AND \
+                         v.relnamespace = t.relnamespace))",
+                        text(table),
+                        text(&self.name),
+                        text(&view)
+                    )
+                });
+                (views, copies)
+            }
+            Dialect::Sqlite => {
+                let catalog = self.escape(&self.dialect.qualify(schema, "sqlite_master"));
+                (format!("COUNT(*) FROM {catalog} WHERE name = {}", binder.bind(view)), None)
+            }
+            Dialect::Mysql => {
+                let (schema, view) = (binder.bind(schema.clone()), binder.bind(view));
+                let tables = "COUNT(*) FROM information_schema.tables";
+                let condition = format!("table_schema = COALESCE({schema}, DATABASE())");
+                (format!("{tables} WHERE {condition} AND table_name = {view}"), None)
+            }
+        };
+        format!(
+            "SELECT (SELECT {views}) + (SELECT COUNT(*) FROM {} WHERE id = '{MARK_ID}') AS marks, \
+             {} AS copies",
+            self.escape(&self.name),
+            copies.as_deref().unwrap_or("NULL")
+        )
     }
 
     /// Returns a message with the remedy if a driver's error says that the table does not exist.
@@ -244,10 +370,10 @@ impl OutboxTable {
         })
     }
 
-    fn escaped_name(&self) -> String {
+    fn escape(&self, name: &str) -> String {
         match self.placeholder {
-            Placeholder::Percent => self.name.replace('%', "%%"),
-            _ => self.name.clone(),
+            Placeholder::Percent => name.replace('%', "%%"),
+            _ => name.to_owned(),
         }
     }
 }
@@ -256,14 +382,14 @@ impl OutboxTable {
 /// meets the condition `blocks`.
 fn listing(table: &str, rows: &str, blocks: &str) -> String {
     format!(
-        "SELECT r.id, r.size FROM {table} r WHERE {rows} AND r.error IS NULL AND (r.key_hash IS \
-         NULL OR NOT EXISTS (SELECT 1 FROM {table} e WHERE e.key_hash = r.key_hash AND e.seq < \
-         r.seq AND e.error IS NULL AND {blocks})) ORDER BY r.seq"
+        "SELECT r.id, r.size, r.max_waiting FROM {table} r WHERE {rows} AND r.error IS NULL AND \
+         (r.key_hash IS NULL OR NOT EXISTS (SELECT 1 FROM {table} e WHERE e.key_hash = r.key_hash \
+         AND e.seq < r.seq AND e.error IS NULL AND {blocks})) ORDER BY r.seq"
     )
 }
 
-/// Quotes a table's name, which may start with that of a schema and a dot.
-fn quote(name: &str, dialect: Dialect) -> Result<String, Error> {
+/// Splits a table's name, which may start with that of a schema and a dot.
+fn split_name(name: &str) -> Result<(Option<String>, String), Error> {
     let parts: Vec<_> = name.split('.').collect();
     let is_valid = |it: &&str| (1..=MAX_NAME).contains(&it.len()) && !it.contains(char::is_control);
     if parts.len() > 2 || !parts.iter().all(is_valid) {
@@ -272,10 +398,10 @@ fn quote(name: &str, dialect: Dialect) -> Result<String, Error> {
              {MAX_NAME} bytes without control characters"
         )));
     }
-    let mark = if dialect == Dialect::Mysql { "`" } else { "\"" };
-    let quoted =
-        parts.iter().map(|it| format!("{mark}{}{mark}", it.replace(mark, &mark.repeat(2))));
-    Ok(quoted.collect::<Vec<_>>().join("."))
+    Ok(match name.split_once('.') {
+        Some((schema, table)) => (Some(schema.to_owned()), table.to_owned()),
+        None => (None, name.to_owned()),
+    })
 }
 
 /// Collects the parameters of a statement. They must be bound in the order of the text.
