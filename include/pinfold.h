@@ -1162,6 +1162,12 @@ typedef struct pinfold_submit_options_t {
     int32_t share_last_attempt;
     /** Reserved. The library ignores this field. */
     int32_t reserved_after_share_last_attempt;
+    /**
+     * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have
+     * waiting tasks take turns. The tasks without one count as one key. NULL is treated as an
+     * empty string.
+     */
+    const char *fairness_key;
 } pinfold_submit_options_t;
 
 /** A borrowed byte buffer. */

@@ -1429,6 +1429,9 @@ struct SubmitOptions {
     /// Whether the last attempt may share a process under `pinfold work --concurrency`. A task with
     /// only one attempt then fails if that process ends because of another task.
     bool share_last_attempt = false;
+    /// A key such as a customer, of at most 255 bytes. Within a priority, the keys that have
+    /// waiting tasks take turns. The tasks without one count as one key.
+    std::string fairness_key{};
 };
 
 /// Options for a client. An empty string or list leaves an option unset.
@@ -1588,6 +1591,7 @@ public:
         to.after = store(from.after);
         to.on_failure = store(from.on_failure);
         to.share_last_attempt = from.share_last_attempt;
+        to.fairness_key = store(from.fairness_key);
     }
     const pinfold_submit_options_t* get() const { return &to; }
 

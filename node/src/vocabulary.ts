@@ -1032,6 +1032,11 @@ export interface SubmitOptions {
    * only one attempt then fails if that process ends because of another task. Default: false.
    */
   readonly shareLastAttempt?: boolean | undefined;
+  /**
+   * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting
+   * tasks take turns. The tasks without one count as one key. Default: none.
+   */
+  readonly fairnessKey?: string | undefined;
 }
 
 /** @internal The type of each option, in the order of the API table. */
@@ -1062,6 +1067,7 @@ export const SUBMIT_OPTIONS = {
   after: { kind: "TextList", isNullable: false },
   onFailure: { kind: "Text", isNullable: false },
   shareLastAttempt: { kind: "Bool", isNullable: false },
+  fairnessKey: { kind: "Text", isNullable: false },
 } as const;
 
 /** The metadata of a znode. */
@@ -1698,21 +1704,21 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
     "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter", "key_until",
-    "replace", "after", "on_failure", "share_last_attempt",
+    "replace", "after", "on_failure", "share_last_attempt", "fairness_key",
   ],
   task_queue_submit_many: [
     "root", "payloads", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
     "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter", "key_until",
-    "replace", "after", "on_failure", "share_last_attempt",
+    "replace", "after", "on_failure", "share_last_attempt", "fairness_key",
   ],
   task_queue_submit_many_keyed: [
     "root", "payloads", "keys", "max_attempts", "initial_backoff_ms", "backoff_factor",
     "max_backoff_ms", "delay_ms", "not_before_ms", "priority", "needs", "key",
     "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running",
     "max_starts", "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter",
-    "key_until", "replace", "after", "on_failure", "share_last_attempt",
+    "key_until", "replace", "after", "on_failure", "share_last_attempt", "fairness_key",
   ],
   task_queue_result: ["root", "task"],
   task_queue_results: ["root"],
@@ -1744,7 +1750,7 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
     "keep_result_ms", "backoff_jitter", "key_until", "replace", "after", "on_failure",
-    "share_last_attempt",
+    "share_last_attempt", "fairness_key",
   ],
   schedule_add_skip_overlap: [
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
@@ -1752,7 +1758,7 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
     "keep_result_ms", "backoff_jitter", "key_until", "replace", "after", "on_failure",
-    "share_last_attempt",
+    "share_last_attempt", "fairness_key",
   ],
   schedule_declare: ["root", "tasks", "schedules"],
   schedule_list: ["root"],

@@ -3,6 +3,7 @@
 mod builder;
 pub(crate) mod capabilities;
 mod convert;
+pub(crate) mod heads;
 pub(crate) mod inherited_acl;
 mod range;
 mod retry;

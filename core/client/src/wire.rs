@@ -5,7 +5,7 @@
 //! The tests in this module verify that.
 
 use bytes::{Bytes, BytesMut};
-use pinfold_proto::internal::LIST_CAPABILITIES;
+use pinfold_proto::internal::{HeadRange, LIST_CAPABILITIES};
 use pinfold_proto::records::{
     ChildRange, Create2Response, CreateResponse, GetAclResponse, GetAllChildrenNumberResponse,
     GetChildren2Response, GetEphemeralsResponse, RequestHeader, StatResponse, WATCH_WITH_DATA,
@@ -190,6 +190,8 @@ fn encode_read(out: &mut BytesMut, xid: i32, chroot: &str, request: &Request) ->
 pub(crate) enum Extension {
     /// Asks for a part of a node's children.
     Range(ChildRange),
+    /// Asks for the start of the data of some children.
+    Heads(HeadRange),
     /// Asks for the server's capabilities.
     Capabilities,
 }
@@ -207,6 +209,10 @@ pub(crate) fn encode_extended(
         Extension::Range(range) => {
             put(out, xid, OpCode::GetChildren2, &(read, range));
             ReplyKind::Children
+        }
+        Extension::Heads(range) => {
+            put(out, xid, OpCode::GetChildren2, &(read, ChildRange::new("", 0, false), range));
+            ReplyKind::Body
         }
         Extension::Capabilities => {
             put(out, xid, OpCode::Exists, &(read, LIST_CAPABILITIES));

@@ -12,6 +12,7 @@
 
 pub mod acl;
 mod capability;
+mod child_heads;
 pub mod configuration;
 pub mod create_mode;
 #[cfg(feature = "sasl")]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 use pinfold_proto::acl::{Acl, Id, Perms};
 use pinfold_proto::error::ErrorCode;
+use pinfold_proto::internal::{HEAD_PAGE_BYTES, Head, HeadRange};
 use pinfold_proto::records::ChildRange;
 use pinfold_proto::stat::Stat;
 
@@ -89,6 +90,40 @@ impl StateMachine {
         let mut stat = node.stat();
         stat.cversion = stat.cversion.wrapping_add(node.skipped.wrapping_mul(2));
         Ok((names, stat))
+    }
+
+    /// Returns one page of the children in `range`, and whether the range has further ones.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`StateMachine::get_children`].
+    #[doc(hidden)]
+    pub fn get_child_heads(
+        &self,
+        path: &str,
+        range: &HeadRange,
+        ids: &[Id],
+    ) -> Result<(Vec<Head<'_, String>>, bool), ErrorCode> {
+        /// The size of a stat and of two lengths.
+        const OVERHEAD: usize = 76;
+        let node = self.readable(path, Perms::READ, ids)?;
+        let prefix = if path.len() <= 1 { "/".to_owned() } else { format!("{path}/") };
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        let first = format!("{prefix}{}", range.first);
+        let previous = node.children_before(Some(&first)).next().cloned().unwrap_or_default();
+        for child in node.children_after(&previous) {
+            let name = &child[prefix.len()..];
+            if name > range.last.as_str() {
+                break;
+            }
+            let child = self.readable(child, Perms::READ, ids).ok();
+            let head = child.map(|it| range.head_of(it.data.as_deref().unwrap_or_default()));
+            bytes += OVERHEAD + name.len() + head.map_or(0, <[u8]>::len);
+            if bytes > HEAD_PAGE_BYTES && !page.is_empty() {
+                return Ok((page, true));
+            }
+            page.push((name.to_owned(), head, child.map(Node::stat).unwrap_or_default()));
+        }
+        Ok((page, false))
     }
 
     /// Returns a znode's ACL and stat. Password hashes are masked unless the caller has `ADMIN`

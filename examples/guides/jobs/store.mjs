@@ -46,6 +46,12 @@ export const countWords = app.task(
 );
 // readme]
 
+// [readme fairness
+export const importProduct = app.task("importProduct", async (name) => `imported for ${name}`, {
+  fairnessKey: (name) => name,
+});
+// readme]
+
 // [readme limits
 export const buildInvoice = app.task("buildInvoice", async (name) => `invoice for ${name}`, {
   limitKey: (name) => name,

@@ -46,6 +46,13 @@ def count_words(pages: list[str]) -> int:
 
 
 # readme]
+# [readme fairness
+@app.task(fairness_key=lambda customer: customer)
+def import_product(customer: str) -> str:
+    return f"imported for {customer}"
+    # readme]
+
+
 # [readme limits
 @app.task(limit_key=lambda customer: customer, max_running=3)
 def build_invoice(customer: str) -> str:

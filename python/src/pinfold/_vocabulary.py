@@ -191,6 +191,7 @@ SUBMIT_OPTIONS: tuple[str, ...] = (
     "after",
     "on_failure",
     "share_last_attempt",
+    "fairness_key",
 )
 
 

@@ -415,6 +415,7 @@ class SubmitOptions(TypedDict, total=False):
     after: Sequence[str]
     on_failure: str
     share_last_attempt: bool
+    fairness_key: str
 
 class TaskQueue(_recipes.TaskQueue):
     def __init__(self, client: Client, root: str, *, max_waiting: int | None = None) -> None: ...

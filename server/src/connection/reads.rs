@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use pinfold_proto::internal::TEMPORARY;
+use pinfold_proto::internal::{HeadRange, TEMPORARY};
 use pinfold_proto::records::{
     ClientInfo, ErrorResponse, GetAclResponse, GetAllChildrenNumberResponse, GetChildrenResponse,
     GetDataResponse, GetEphemeralsResponse, SetSaslResponse, SetWatches2, StatResponse,
@@ -100,10 +100,8 @@ impl ReadContext<'_> {
                 let reply = self.state.get_child_range(&path, &range, self.ids)?;
                 self.ok(|out| jute::write(out, &reply));
             }
-            Read::GetAcl { path } => {
-                let (acl, stat) = self.state.get_acl(&path, self.ids)?;
-                self.ok(|out| jute::write(out, &GetAclResponse { acl, stat }));
-            }
+            Read::GetChildHeads { path, range } => self.child_heads(&path, &range)?,
+            Read::GetAcl { path } => self.acl(&path)?,
             Read::CountDescendants { path } => {
                 let total_number = self.state.count_descendants(&path, self.ids)? as i32;
                 self.ok(|out| jute::write(out, &GetAllChildrenNumberResponse { total_number }));
@@ -140,6 +138,19 @@ impl ReadContext<'_> {
                 self.ok(|out| MultiResponse { results }.encode(out));
             }
         }
+        Ok(())
+    }
+
+    fn child_heads(&self, path: &str, range: &HeadRange) -> Result<(), ErrorCode> {
+        let page = self.state.get_child_heads(path, range, self.ids)?;
+        let (names, stat) = (Vec::<&str>::new(), self.state.exists(path, self.ids)?);
+        self.ok(|out| jute::write(out, &(names, stat, page)));
+        Ok(())
+    }
+
+    fn acl(&self, path: &str) -> Result<(), ErrorCode> {
+        let (acl, stat) = self.state.get_acl(path, self.ids)?;
+        self.ok(|out| jute::write(out, &GetAclResponse { acl, stat }));
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! Decodes frames into requests and determines how each request is processed.
 
 use bytes::Bytes;
-use pinfold_proto::internal::LIST_CAPABILITIES;
+use pinfold_proto::internal::{HeadRange, LIST_CAPABILITIES};
 use pinfold_proto::jute;
 use pinfold_proto::records::{
     AddWatchRequest, AuthPacket, CheckVersionRequest, CheckWatchesRequest, ChildRange,
@@ -79,6 +79,10 @@ pub(crate) enum Read {
     GetChildRange {
         path: String,
         range: ChildRange,
+    },
+    GetChildHeads {
+        path: String,
+        range: HeadRange,
     },
     GetAcl {
         path: String,
@@ -456,6 +460,9 @@ fn node_read(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
             let (GetChildrenRequest { path, watch }, rest) = jute::from_bytes_prefix(body)?;
             let with_stat = code == OpCode::GetChildren2;
             match ChildRange::decode(rest).filter(|_| with_stat && !watch) {
+                Some(_) if let Some(range) = HeadRange::decode(rest) => {
+                    Read::GetChildHeads { path, range }
+                }
                 Some(range) => Read::GetChildRange { path, range },
                 None => Read::GetChildren { path, watch, with_stat },
             }

@@ -279,6 +279,10 @@ pub struct pinfold_submit_options_t {
     pub share_last_attempt: i32,
     /// Reserved. The library ignores this field.
     pub reserved_after_share_last_attempt: i32,
+    /// A key such as a customer, of at most 255 bytes. Within a priority, the keys that have
+    /// waiting tasks take turns. The tasks without one count as one key. NULL is treated as an
+    /// empty string.
+    pub fairness_key: *const c_char,
 }
 
 impl Default for pinfold_submit_options_t {
@@ -317,6 +321,7 @@ impl Default for pinfold_submit_options_t {
             on_failure: ptr::null(),
             share_last_attempt: 0,
             reserved_after_share_last_attempt: 0,
+            fairness_key: ptr::null(),
         }
     }
 }
@@ -352,6 +357,7 @@ impl CSubmitOptions {
             texts(given.after).copied(given.after_count, "options.after")?.into(),
             text(given.on_failure).optional("options.on_failure")?.unwrap_or_default().into(),
             given.share_last_attempt.ne(&0).into(),
+            text(given.fairness_key).optional("options.fairness_key")?.unwrap_or_default().into(),
         ])
     }
 }

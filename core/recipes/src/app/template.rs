@@ -27,9 +27,10 @@ use crate::tasks::model::options::TaskOptions;
 
 /// The options that the job of `on_failure` cannot have, because a failure can neither call a
 /// function nor wait for jobs. Each comes with its description and the options that depend on it.
-const LOST_ON_FAILURE: [(&str, &str, &[&str]); 3] = [
+const LOST_ON_FAILURE: [(&str, &str, &[&str]); 4] = [
     ("key", "its key", &["key_until", "replace"]),
     ("limit_key", "its limits", &["max_running", "max_starts", "period_ms"]),
+    ("fairness_key", "its fairness key", &[]),
     ("after", "its option after", &[]),
 ];
 

@@ -3,6 +3,7 @@
 
 mod batches;
 mod byte_window;
+mod heads;
 mod reads;
 mod transfers;
 
@@ -11,6 +12,7 @@ use pinfold_client::{Client, Error, MultiOp, Pending};
 
 use crate::base::znode::none_if_missing;
 pub(crate) use batches::{Batcher, Batches, batch_limit};
+pub(crate) use heads::HeadReader;
 pub(crate) use reads::{Reads, ReplySize};
 pub(crate) use transfers::{PendingWrite, get, get_sized, is_paced, multi, multi_in_order};
 

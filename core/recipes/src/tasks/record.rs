@@ -144,6 +144,12 @@ pub(crate) struct StoredOptions {
     /// next task of its key, of its schedule, or of its function's limit.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) exclusive: bool,
+    /// Whether later submissions with the key depend on the exact time of the task's start.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) debounced: bool,
+    /// The key by which tasks of one priority take turns.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) fair: String,
 }
 
 /// The state that decides when and where a task runs next, and how its assignment counts.

@@ -6,6 +6,8 @@
 
 const BATCH = 1000;
 const MAX_WARMUP_TASKS = 5000;
+/** @type {(tasks: number) => number} */
+const warmupTasks = (tasks) => Math.min(Math.ceil(tasks / 10), MAX_WARMUP_TASKS);
 
 const [, program, hosts, ...rest] = process.argv;
 const numbers = rest.map(Number);
@@ -16,9 +18,13 @@ if (![3, 4].includes(numbers.length) || !numbers.every((it) => Number.isInteger(
 const [, bytes, tasks, singles = 0] = numbers;
 export const address = hosts;
 export const concurrency = numbers[0];
+/** The number of workers in a fleet, or 0 for a single worker with one task. */
+export const fleetWorkers = Number(process.env.FLEET_WORKERS ?? 0);
 
 /**
  * @typedef {object} MeasuredQueue A queue whose handler converts its payload to upper case.
+ * @property {(payloads: string[]) => Promise<unknown>} [warmUp] Runs tasks in a worker that has a
+ *   process of its own, and suspends it until the drain.
  * @property {(payloads: string[]) => Promise<string[]>} submit Submits tasks and returns their IDs.
  * @property {() => Promise<unknown>} [prepare] Prepares the drain. Its time does not count.
  * @property {(count: number) => Promise<void>} drain Starts the worker, and waits until `count`
@@ -36,8 +42,7 @@ export const concurrency = numbers[0];
  */
 export async function measure(system, openQueue) {
   const name = `bench-${process.pid}`;
-  const warmupTasks = Math.min(Math.ceil(tasks / 10), MAX_WARMUP_TASKS);
-  await runPhases(openQueue(`${name}-warmup`), warmupTasks, Math.ceil(singles / 5));
+  await runPhases(openQueue(`${name}-warmup`), warmupTasks(tasks), Math.ceil(singles / 5));
   console.log(JSON.stringify({ ...system, ...(await runPhases(openQueue(name), tasks, singles)) }));
 }
 
@@ -47,6 +52,7 @@ async function runPhases(queue, tasks, singles) {
   for (let first = 0; first < tasks; first += BATCH) {
     batches.push(Array.from({ length: Math.min(BATCH, tasks - first) }, (_, i) => text(first + i)));
   }
+  await queue.warmUp?.(batches.flat().slice(0, warmupTasks(tasks)));
   const ids = [];
   const submit = await time(async () => {
     for (const batch of batches) ids.push(await queue.submit(batch));

@@ -16,7 +16,7 @@ const MAX_PAUSE_MS = 40;
 const MAX_WARMUP_ROWS = 5000;
 
 const [address, ...numbers] = process.argv.slice(2);
-const [concurrency, bytes, tasks, singles] = numbers.map(Number);
+const [concurrency, bytes, tasks, singles = 0] = numbers.map(Number);
 const [pool, reader] = [new Pool({ user: "postgres" }), await Client.connect(address)];
 const seconds = () => Number(process.hrtime.bigint()) / 1e9;
 
@@ -40,7 +40,9 @@ async function createApp(root) {
   const [app, listener] = [new App(root, { hosts: address }), { onStart() {} }];
   const outbox = app.outbox(pool);
   await outbox.createTable();
-  return { app, outbox, listener, task: app.task("note", (_text) => listener.onStart(seconds())) };
+  const options = process.env.JOB_OPTIONS ? { key: (text) => text } : {};
+  const task = app.task("note", (_text) => listener.onStart(seconds()), options);
+  return { app, outbox, listener, task };
 }
 
 /** @type {(root: string, rows: number) => Promise<number[]>} Returns the start and the end. */

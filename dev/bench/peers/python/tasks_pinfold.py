@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -22,29 +23,34 @@ app.task(upper)
 
 
 class PinfoldQueue:
+    """A queue whose worker is suspended until the drain, so that its start does not count."""
+
     def __init__(self, client: pinfold.Client, name: str) -> None:
         self._client, self._app = client, pinfold.App(f"/{name}")
         self._upper = self._app.task(upper)
         self._running = ExitStack()
         self._running.callback(self._app.close)
+        source = Path(__file__)
+        command = [os.environ["PINFOLD_PROGRAM"], "work", source.stem, f"--python={sys.executable}"]
+        environment = {**os.environ, "QUEUE_ROOT": self._app.root}
+        self._supervisor = subprocess.Popen(command, cwd=source.parent, env=environment)
+        self._running.enter_context(self._supervisor)
+        self._running.callback(self._supervisor.terminate)
+        self._running.callback(self._supervisor.send_signal, signal.SIGCONT)
+        self._upper.submit("is the worker ready?").result()
+        self._supervisor.send_signal(signal.SIGSTOP)
 
     def submit(self, payloads: list[str]) -> list[str]:
         return [job.id for job in self._upper.submit_many([(payload,) for payload in payloads])]
 
     def drain(self, count: int) -> None:
-        source, root = Path(__file__), self._app.root
-        command = [os.environ["PINFOLD_PROGRAM"], "work", source.stem, f"--python={sys.executable}"]
-        environment = {**os.environ, "QUEUE_ROOT": root}
-        supervisor = subprocess.Popen(command, cwd=source.parent, env=environment)
-        self._running.enter_context(supervisor)
-        self._running.callback(supervisor.terminate)
-
         def stored() -> int:
             # `app.counts()` reads the waiting jobs, which would slow down the drain.
-            results = self._client.exists(f"{root}/results")
+            results = self._client.exists(f"{self._app.root}/results")
             return results.num_children if results else 0
 
-        backlog.wait_for_results(stored, count)
+        self._supervisor.send_signal(signal.SIGCONT)
+        backlog.wait_for_results(stored, 1 + count)
 
     def results(self, ids: list[str]) -> list[str]:
         return [str(self._app.job(job).result()) for job in ids]

@@ -37,7 +37,7 @@ fn table(figures: &[Figure]) -> String {
         let mut cells = format!("{} | {}", figure.title, figure.metric.format(figure.ours));
         for ratio in &figure.ratios {
             // The median of the rounds' ratios could contradict the two values beside it.
-            let shown = [figure.ours / ratio.theirs, ratio.min, ratio.max];
+            let shown = [ratio.ratio, ratio.min, ratio.max];
             let [quotient, min, max] = shown.map(|x| significant(x, 2));
             let range = if min == max { String::new() } else { format!(" ({min} to {max})") };
             let (against, theirs) = (ratio.against, figure.metric.format(ratio.theirs));
@@ -85,8 +85,6 @@ mod tests {
         outcomes[0].origin.day = "Tuesday".to_owned();
         outcomes[0].ratios.retain(|ratio| ratio.against != "etcd");
         outcomes[0].missing.push("etcd");
-        // The table shows the quotient of its two values, not the median of the rounds' ratios.
-        outcomes.iter_mut().flat_map(|each| &mut each.ratios).for_each(|each| each.ratio = 9.0);
         let table = table(&figures(&outcomes).unwrap());
         let drain = "\
             | Drain with 100 slots, Node | 3,000/s | BullMQ, Redis in memory | 1,000/s | 3.0 |\n\

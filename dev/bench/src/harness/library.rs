@@ -25,6 +25,14 @@ const RELEASE: &str = "4478510d";
 pub(super) enum Library {
     NodeTasks,
     NodeWork,
+    /// `NodeWork`, whose jobs have a key and a time limit.
+    NodeWorkWithOptions,
+    /// This number of workers in Node, which share 200 tasks whose jobs have those options.
+    Fleet(u32),
+    /// The same fleet on BullMQ, with fsync.
+    BullMqFleet(u32),
+    /// `NodeOutbox`, whose jobs have a key.
+    KeyedOutbox,
     /// `NodeTasks` with an unoptimised build of the last release that recorded every start before
     /// it ran the task.
     ReleasedNodeTasks,
@@ -55,16 +63,17 @@ impl Library {
     pub(super) fn name(self) -> &'static str {
         match self {
             Library::Workflow(Shape::Independent) => "Pinfold, independent jobs",
-            Library::NodeTasks | Library::Workflow(_) => "Pinfold, Node, App",
+            Library::NodeTasks | Library::Fleet(_) | Library::Workflow(_) => "Pinfold, Node, App",
             Library::BesidePaused(0) => "Pinfold, no paused jobs",
             Library::BesidePaused(_) => "Pinfold, Node, paused jobs",
             Library::NodeWork => "Pinfold, Node, pinfold work",
+            Library::NodeWorkWithOptions => "Pinfold, key and time limit",
             Library::ReleasedNodeTasks => "Release 4478510d",
-            Library::NodeOutbox => "Pinfold, Node, outbox",
+            Library::NodeOutbox | Library::KeyedOutbox => "Pinfold, Node, outbox",
             Library::CTasks => "Pinfold, C, App",
             Library::PythonTasks => "Pinfold, Python, pinfold work",
             Library::BullMq => "BullMQ, Redis in memory",
-            Library::DurableBullMq | Library::BullMqFlow(_) => "BullMQ, Redis with fsync",
+            Library::DurableBullMq | Library::BullMqFleet(_) | Library::BullMqFlow(_) => "BullMQ, Redis with fsync",
             Library::River => "River, PostgreSQL with fsync",
             Library::GraphileWorker => "Graphile Worker, PostgreSQL with fsync",
             Library::Dramatiq => "Dramatiq, Redis in memory",
@@ -88,14 +97,19 @@ impl Library {
             command.env("PINFOLD_PROGRAM", programs.own.join("pinfold"));
             command
         };
+        let with = |library: Library, variable: &str, count: u32| {
+            let mut command = library.command(harness)?;
+            command.env(variable, if *quick { count.min(20) } else { count }.to_string());
+            anyhow::Ok(command)
+        };
         Ok(match self {
             Library::NodeTasks => node_script(our_node()?, "tasks_pinfold.mjs"),
             Library::NodeWork => with_program(Library::NodeTasks.command(harness)?),
-            Library::BesidePaused(jobs) => {
-                let mut command = Library::NodeTasks.command(harness)?;
-                command.env("PAUSED_JOBS", if *quick { jobs.min(20) } else { jobs }.to_string());
-                command
-            }
+            Library::NodeWorkWithOptions => with(Library::NodeWork, "JOB_OPTIONS", 1)?,
+            Library::Fleet(workers) => with(Library::NodeTasks, "FLEET_WORKERS", workers)?,
+            Library::BullMqFleet(workers) => with(Library::BullMq, "FLEET_WORKERS", workers)?,
+            Library::KeyedOutbox => with(Library::NodeOutbox, "JOB_OPTIONS", 1)?,
+            Library::BesidePaused(jobs) => with(Library::NodeTasks, "PAUSED_JOBS", jobs)?,
             Library::ReleasedNodeTasks => {
                 node_script(node::released_modules(RELEASE)?, "tasks_pinfold.mjs")
             }

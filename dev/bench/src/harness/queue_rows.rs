@@ -161,7 +161,7 @@ impl Harness<'_> {
         command.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.args(program.get_args()).arg(store.address()?);
         let database =
-            (library == Library::NodeOutbox).then(|| self.start_postgres()).transpose()?;
+            matches!(library, Library::NodeOutbox | Library::KeyedOutbox).then(|| self.start_postgres()).transpose()?;
         if let Some(database) = &database {
             command.env("PGHOST", database.address()?);
         }

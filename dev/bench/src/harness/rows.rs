@@ -85,6 +85,9 @@ impl Row {
 const ZOOKEEPER: Baseline = Server(Kind::ZooKeeper);
 const ETCD: Baseline = Server(Kind::Etcd);
 
+/// Each worker of a fleet has ten slots.
+const FLEET: Row = Row { window: 10, bytes: 1_000, ..Row::QUEUE };
+
 const OLD_QUEUE: Row =
     Row { sessions: 40, window: 4, bytes: 100, nodes: 4_000_000, ..Row::DEFAULT };
 
@@ -235,6 +238,34 @@ pub(super) const ROWS: &[Row] = &[
         description: "Node, a backlog of 30,000 tasks beside 100,000 of a paused task, 100 slots",
         method: Method::Queue(BesidePaused(100_000)),
         targets: &[(Client(BesidePaused(0)), Throughput, AtLeast(0.9))],
+        ..Row::QUEUE
+    },
+    Row {
+        name: "tasks-options",
+        description: "Node, 30,000 tasks with a key and a time limit, `pinfold work -p 1 -c 100`",
+        method: Method::Queue(Library::NodeWorkWithOptions),
+        targets: &[(Client(NodeWork), TotalCpu, AtMost(1.5))],
+        ..Row::QUEUE
+    },
+    Row {
+        name: "fleet-20",
+        description: "Node, 20 workers, 200 tasks, 30,000 jobs of 1 KB with a key and a time limit",
+        method: Method::Queue(Library::Fleet(20)),
+        targets: &[(Client(Library::BullMqFleet(20)), Throughput, AtLeast(1.5))],
+        ..FLEET
+    },
+    Row {
+        name: "fleet-200",
+        description: "Like fleet-20, with 200 workers",
+        method: Method::Queue(Library::Fleet(200)),
+        targets: &[(Client(Library::BullMqFleet(200)), Throughput, AtLeast(1.5))],
+        ..FLEET
+    },
+    Row {
+        name: "outbox-keys",
+        description: "Node, relaying 30,000 rows with keys from PostgreSQL",
+        method: Method::Queue(Library::KeyedOutbox),
+        targets: &[(TenthOfTasks, Throughput, AtLeast(10.0 / 12.0))],
         ..Row::QUEUE
     },
     Row {

@@ -29,7 +29,7 @@ impl Harness<'_> {
         };
         match library {
             Library::BullMq | Library::Dramatiq => redis(&[]),
-            Library::DurableBullMq | Library::BullMqFlow(_) => {
+            Library::DurableBullMq | Library::BullMqFleet(_) | Library::BullMqFlow(_) => {
                 redis(&["--appendonly", "yes", "--appendfsync", "always"])
             }
             Library::River | Library::GraphileWorker => self.start_postgres(),

@@ -167,6 +167,7 @@ static void read_options(const pinfold_json_t *command, struct options *all)
     TEXT(key);
     TEXT(key_until);
     TEXT(limit_key);
+    TEXT(fairness_key);
     TEXT(on_failure);
     options->replace = pinfold_json_kind(command, "/args/options/replace") == PINFOLD_JSON_TRUTH;
     if (pinfold_json_kind(command, "/args/options/backoff_factor") == PINFOLD_JSON_NUMBER)

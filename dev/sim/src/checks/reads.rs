@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use pinfold_proto::internal::{Head, HeadRange};
 use pinfold_proto::records::{ChildRange, GetChildren2Response, GetDataResponse, StatResponse};
 use pinfold_proto::{Stat, jute};
 use serde::de::DeserializeOwned;
@@ -67,6 +68,29 @@ impl ReadReply<'_> {
             _ => actual == expected,
         };
         self.expect(is_correct, &actual, &expected)
+    }
+
+    /// Checks a page of the start of the children's data.
+    pub(crate) fn check_heads(
+        &self,
+        model: &ReferenceModel,
+        range: &HeadRange,
+    ) -> Result<(), String> {
+        let Some(parent) = model.node(self.path, self.zxid).filter(|_| self.err == 0) else {
+            return verify!(self.err != 0, "{} has children, but does not exist", self.path);
+        };
+        let (.., actual, has_more): (Vec<&str>, Stat, Vec<Head<'_>>, bool) =
+            jute::from_bytes(self.body).map_err(|error| error.to_string())?;
+        let names = select(&parent.children, None);
+        let names = names.iter().filter(|name| (&range.first..=&range.last).contains(name));
+        let expected = names.filter_map(|name| {
+            let child = model.node(&format!("{}/{name}", self.path), self.zxid)?;
+            let head = range.head_of(child.data.as_deref().unwrap_or_default());
+            Some((name.as_str(), Some(head), child.stat))
+        });
+        let len = if has_more { actual.len().max(1) } else { usize::MAX };
+        let expected: Vec<_> = expected.take(len).collect();
+        self.expect(actual == expected, &actual, &expected)
     }
 
     pub(crate) fn check_children(

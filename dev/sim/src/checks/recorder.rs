@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Bytes, BytesMut};
+use pinfold_proto::internal::HeadRange;
 use pinfold_proto::records::{
     ChildRange, ConnectRequest, ConnectResponse, ExistsRequest, GetChildrenRequest, GetDataRequest,
     ReplyHeader, RequestHeader, WATCH_WITH_DATA,
@@ -348,7 +349,10 @@ impl Checks {
             Some(OpCode::GetChildren2) => {
                 let (GetChildrenRequest { path, watch }, rest) =
                     jute::from_bytes_prefix(&request.body).map_err(|error| error.to_string())?;
-                reply(&path).check_children(&self.model, ChildRange::decode(rest))?;
+                match HeadRange::decode(rest) {
+                    Some(range) => reply(&path).check_heads(&self.model, &range)?,
+                    None => reply(&path).check_children(&self.model, ChildRange::decode(rest))?,
+                }
                 if watch && err == 0 {
                     watches.arm(path, true, zxid);
                 }

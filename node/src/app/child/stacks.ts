@@ -13,6 +13,14 @@ const SKIPPED = new Set(["PROMISE", "TickObject", "Microtask", "Immediate"]);
 /** The number of operations that are kept. Libraries start some from their own callbacks. */
 const MAX_OPERATIONS = 16;
 const MAX_FRAMES = 30;
+/**
+ * A capture takes about 10 µs, so the process may make one per millisecond, or this many at once.
+ */
+const MAX_CAPTURE_BURST = 100;
+/** A timer of this length is always captured, because a handler that sets it is not busy. */
+const LONG_TIMER_MS = 100;
+/** How long the watchdog may keep the deadline of a run that has ended. */
+const STALE_DEADLINE_MS = 100;
 const PACKAGE = dirname(dirname(__dirname));
 
 /** An object whose `stack` is only formatted when it is read. */
@@ -25,6 +33,8 @@ interface Limited {
   reportedAt: number;
   /** The stacks of the latest operations, oldest first. */
   readonly operations: Capture[];
+  /** Whether an operation after the last of them was not captured. */
+  hasSkipped?: boolean;
 }
 
 export class Stacks {
@@ -32,6 +42,10 @@ export class Stacks {
   readonly #currentRun: () => number | undefined;
   readonly #report: (run: number, trace: string) => void;
   #watchdog: Watchdog | undefined;
+  #deadline = Infinity;
+  #updatedAt = 0;
+  /** The time up to which captures have used their allowance. */
+  #capturedUntil = -Infinity;
 
   /** `report` receives the stack of each run that is overdue while the event loop is blocked. */
   constructor(currentRun: () => number | undefined, report: (run: number, trace: string) => void) {
@@ -44,8 +58,9 @@ export class Stacks {
     if (start.time_limit_ms === undefined && start.heartbeat_ms === undefined) return;
     this.#watchdog ??= this.#enable();
     const now = performance.now();
-    this.#runs.set(start.run, { start, startedAt: now, reportedAt: now, operations: [] });
-    this.#updateDeadline();
+    const limited = { start, startedAt: now, reportedAt: now, operations: [] };
+    this.#runs.set(start.run, limited);
+    if (deadlineOf(limited) < this.#deadline) this.#setDeadline(deadlineOf(limited));
   }
 
   onProgress(run: number): void {
@@ -56,24 +71,31 @@ export class Stacks {
   }
 
   delete(run: number): void {
-    if (this.#runs.delete(run)) this.#updateDeadline();
+    if (!this.#runs.delete(run)) return;
+    // Searching all runs after each one would take quadratic time.
+    const isStale = performance.now() - this.#updatedAt > STALE_DEADLINE_MS;
+    if (isStale || this.#runs.size === 0) this.#updateDeadline();
   }
 
   /** Returns where a waiting handler is, or an empty string if that is unknown. */
   describe(run: number): string {
-    const all = (this.#runs.get(run)?.operations ?? []).map(framesOf).reverse();
+    const limited = this.#runs.get(run);
+    const all = (limited?.operations ?? []).map(framesOf).reverse();
     const isOwn = (frame: string): boolean => !frame.includes("/node_modules/");
     const frames = all.find((it) => it.some(isOwn)) ?? all.find((it) => it.length > 0);
-    return frames
-      ? ["The handler's last timer or I/O request was started", ...frames].join("\n")
-      : "";
+    const which = limited?.hasSkipped ? "An earlier" : "The handler's last";
+    return frames ? [`${which} timer or I/O request was started`, ...frames].join("\n") : "";
   }
 
   #enable(): Watchdog {
-    const init = (_id: number, type: string): void => {
+    const init = (_id: number, type: string, _trigger: number, resource: object): void => {
       if (SKIPPED.has(type) || this.#runs.size === 0) return;
-      const operations = this.#runs.get(this.#currentRun() ?? -1)?.operations;
-      if (operations && operations.push(capture()) > MAX_OPERATIONS) operations.shift();
+      const limited = this.#runs.get(this.#currentRun() ?? -1);
+      if (!limited) return;
+      const isLong = type === "Timeout" && Object(resource)._idleTimeout >= LONG_TIMER_MS;
+      limited.hasSkipped = !isLong && !this.#mayCapture();
+      if (limited.hasSkipped) return;
+      if (limited.operations.push(capture()) > MAX_OPERATIONS) limited.operations.shift();
     };
     // Versions of Node that do not know `trackPromises` ignore it.
     const callbacks = { init, trackPromises: false };
@@ -83,16 +105,30 @@ export class Stacks {
       const now = performance.now();
       for (const [run, limited] of this.#runs) {
         if (deadlineOf(limited) > now) continue;
-        this.delete(run);
+        this.#runs.delete(run);
         this.#report(run, trace);
       }
+      this.#updateDeadline();
     });
+  }
+
+  #mayCapture(): boolean {
+    const now = performance.now();
+    if (this.#capturedUntil > now) return false;
+    this.#capturedUntil = Math.max(this.#capturedUntil, now - MAX_CAPTURE_BURST) + 1;
+    return true;
   }
 
   #updateDeadline(): void {
     let earliest = Infinity;
     for (const limited of this.#runs.values()) earliest = Math.min(earliest, deadlineOf(limited));
-    this.#watchdog?.set(earliest);
+    this.#updatedAt = performance.now();
+    this.#setDeadline(earliest);
+  }
+
+  #setDeadline(deadline: number): void {
+    this.#deadline = deadline;
+    this.#watchdog?.set(deadline);
   }
 }
 

@@ -112,6 +112,8 @@ class PlainTaskOptions(TypedDict, total=False):
     """Strings that the queue keeps with the task and never reads, such as a request ID. They take at most 4,096 bytes as JSON. A name must not be empty or contain ``=``."""
     max_waiting: int | None
     """Makes the submission fail with ``QUEUE_FULL`` if more than this number of tasks would be waiting in the queue. Concurrent submitters can exceed it slightly. ``None`` means no limit."""
+    fairness_key: str | Callable[..., object] | None
+    """A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting tasks take turns. The tasks without one count as one key."""
 
 
 # For each of these options, its name in the API table and its type.
@@ -129,4 +131,5 @@ PLAIN_TASK_OPTIONS = {
     "period": ("period_ms", "Duration"),
     "metadata": ("metadata", "dict[str, str] | None"),
     "max_waiting": ("max_waiting", "int"),
+    "fairness_key": ("fairness_key", "key"),
 }

@@ -186,6 +186,13 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         "Whether the last attempt may share a process under `pinfold work --concurrency`. A task \
          with only one attempt then fails if that process ends because of another task.",
     ),
+    opt(
+        "fairness_key",
+        Kind::Text,
+        Default::Empty,
+        "A key such as a customer, of at most 255 bytes. Within a priority, the keys that have \
+         waiting tasks take turns. The tasks without one count as one key.",
+    ),
 ];
 
 /// Returns `leading` followed by [`SUBMIT_OPTIONS`].

@@ -1,6 +1,6 @@
 //! Describes, lists and counts the jobs of an App through a client, in the App's terms.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use crate::tasks::model::state::{JobState, STATES, Standing};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::{WaitReason, Workforce};
 use crate::tasks::operations::metrics::counts;
+use crate::tasks::operations::scan::{Place, Scan};
 use crate::tasks::operations::status::{MAX_IN_FLIGHT, StateCounts, StateReader};
 use crate::tasks::record::metadata::Metadata;
 use crate::tasks::record::needs::function_ability;
@@ -187,18 +188,40 @@ impl JobReader {
     pub async fn jobs(self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
         let (limit, selection, mut jobs) = (filter.page_len()?, filter.selection(), Vec::new());
         let scan = self.0.scan(&selection).within(filter.numbers()).page_len(MAX_PAGE);
-        let mut scan = scan.descending(filter.is_descending);
-        'pages: while let Some(page) = scan.next_page().await? {
-            for batch in page.chunks(window(&self.0.client, MAX_IN_FLIGHT.min(limit.max(16)))) {
-                for (job, standing) in self.0.read_selected(&mut scan, batch, &selection).await? {
-                    jobs.push(JobView::new(job, standing));
-                    if jobs.len() == limit {
-                        break 'pages;
-                    }
-                }
+        let mut scan = scan.descending(filter.is_descending).without_payloads();
+        let mut reader = self.0.scan(&selection).descending(filter.is_descending);
+        while jobs.len() < limit
+            && let Some(mut listed) = scan.next_page().await?
+        {
+            if filter.state.is_some() || !filter.names.is_empty() {
+                listed = self.preselect(&mut scan, &listed, &selection).await?;
+            }
+            let mut listed = &listed[..];
+            while !listed.is_empty() && jobs.len() < limit {
+                let len = window(&self.0.client, MAX_IN_FLIGHT.min(limit - jobs.len()));
+                let batch = listed.split_off(..len.min(listed.len())).unwrap_or_default();
+                let mut records = reader.read_tasks(batch).await?.into();
+                let selected = self.0.take_selected(&mut records, &selection).await?;
+                jobs.extend(selected.into_iter().map(|(job, it)| JobView::new(job, it)));
             }
         }
+        reader.finish()?;
         scan.finish().map(|()| jobs)
+    }
+
+    /// Returns the listed jobs that are selected, so that no other job's arguments are read.
+    async fn preselect(
+        &self,
+        scan: &mut Scan<'_>,
+        listed: &[(TaskId, Place)],
+        selection: &JobSelection,
+    ) -> Result<Vec<(TaskId, Place)>, Error> {
+        let (mut heads, mut jobs) = (VecDeque::from(scan.read_tasks(listed).await?), Vec::new());
+        while !heads.is_empty() {
+            let selected = self.0.take_selected(&mut heads, selection).await?.into_iter();
+            jobs.extend(selected.map(|(job, _)| (job.id, (job.place, job.worker))));
+        }
+        Ok(jobs)
     }
 
     /// Counts the jobs in each state. Results are counted without being read.
@@ -242,7 +265,8 @@ impl JobReader {
         queue: &TaskQueue,
         names: &[String],
     ) -> Result<Vec<String>, Error> {
-        let Workforce { registered, workers, .. } = Self::open(queue).await?.0.workforce().await?;
+        let Workforce { registered, workers, .. } =
+            Self::open(queue).await?.0.workforce(None).await?;
         let is_unknown = |name: &&String| {
             let ability = function_ability(name);
             workers.iter().all(|worker| !worker.head.abilities.contains(&ability))

@@ -2,9 +2,9 @@
 //! to assign.
 //!
 //! Tasks of one kind that need the same abilities are grouped into a lane. Each lane is ordered by
-//! priority and then by age. A delayed task enters its lane when it is due, and a limited task when
-//! its limit has room. Payloads are cached up to a size limit, and an evicted payload is fetched
-//! again when it is needed.
+//! priority, by the turns of fairness keys, and then by age. A delayed task enters its lane when it
+//! is due, and a limited task when its limit has room. Payloads are cached up to a size limit, and
+//! an evicted payload is fetched again when it is needed.
 //!
 //! Apart from its listings, the backlog performs no I/O. Its owner reads the tasks and passes
 //! them in.
@@ -14,9 +14,11 @@ mod cache;
 mod gate;
 pub(crate) mod hidden;
 mod lanes;
+mod listed;
 mod marks;
 mod ready;
 mod slot;
+mod turns;
 pub(crate) mod unknown;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,12 +32,15 @@ use tokio::time::Instant;
 use self::blocked::BlockedRecords;
 use self::gate::Gate;
 use self::lanes::Lanes;
-pub(crate) use self::lanes::{AbilitySets, LaneId, Rank};
+pub(crate) use self::lanes::{AbilitySets, LaneId, Order, Rank};
+use self::listed::Listed;
+pub(crate) use self::listed::PageRequest;
 pub(crate) use self::marks::ReadMarks;
 use self::marks::Rounds;
 use self::ready::size;
 pub(crate) use self::ready::{Ready, decode_ready};
 use self::slot::{Metadata, Profiles, Slot, Source};
+use self::turns::Turns;
 use crate::base::packed_map::PackedMap;
 use crate::base::payload::MAX_PAYLOAD;
 use crate::tasks::layout::Layout;
@@ -70,6 +75,8 @@ pub(crate) struct Backlog {
     /// The latest generation. The counter wraps around, and is never 0 for a task.
     generation: u32,
     unread: PackedMap<CompactId>,
+    /// The unread tasks from a listing, unless they are kept in `unread`.
+    listed: Option<Listed>,
     /// The tasks whose read was rejected, ordered by the time of the next try.
     rereads: PackedMap<(Moment, CompactId)>,
     rounds: Rounds,
@@ -80,6 +87,7 @@ pub(crate) struct Backlog {
     /// A moving average of recent record sizes in bytes, used as the estimate for unread records.
     average_size: usize,
     lanes: Lanes,
+    turns: Turns,
     gate: Gate,
     blocked: BlockedRecords,
     delayed: Delays,
@@ -111,12 +119,14 @@ impl Backlog {
             profiles: Profiles::default(),
             generation: 0,
             unread: PackedMap::default(),
+            listed: None,
             rereads: PackedMap::default(),
             rounds: Rounds::default(),
             reading: BTreeMap::new(),
             bytes_in_flight: 0,
             average_size: MAX_PAYLOAD,
             lanes: Lanes::default(),
+            turns: Turns::default(),
             gate: Gate::default(),
             blocked: BlockedRecords::default(),
             delayed: Delays::default(),
@@ -172,7 +182,10 @@ impl Backlog {
             self.rounds.on_added();
         }
         self.slots.insert(task, Slot::Unread { generation: self.generation, source });
-        self.unread.add(task);
+        match self.listed.as_mut().filter(|_| source == Source::Listing) {
+            Some(listed) => listed.tasks.add(task),
+            None => self.unread.add(task),
+        }
     }
 
     /// Lists the waiting tasks of a queue, and adds them as unread.
@@ -206,6 +219,7 @@ impl Backlog {
         match self.slots.remove(task) {
             Some(Slot::Unread { generation, source }) => {
                 self.unread.remove(task);
+                self.listed.as_mut().and_then(|listed| listed.tasks.remove(task));
                 self.blocked.remove(task);
                 if source.is_first_read() {
                     self.rounds.on_read(generation);
@@ -214,6 +228,7 @@ impl Backlog {
             Some(Slot::Read(metadata)) => {
                 self.expiring.remove((metadata.expires, task));
                 self.withdraw(task, &metadata);
+                self.turns.leave(&metadata);
                 self.profiles.release(metadata.profile);
             }
             None => {}
@@ -280,6 +295,10 @@ impl Backlog {
             self.average_size = (self.average_size + size(ready)) / 2;
         }
         let Some(task) = self.finish_read(task, generation) else { return };
+        // The tasks of a limit key start in order.
+        if ready.as_ref().is_some_and(|it| it.limit.is_some()) && self.overtakes_listing(task) {
+            return self.insert_unread(task, Source::Listing);
+        }
         let (Some(ready), Some(slot)) = (ready, self.slots.get_mut(task)) else {
             return self.remove_slot(task);
         };
@@ -287,6 +306,7 @@ impl Backlog {
             if source.is_first_read() {
                 self.rounds.on_read(generation);
             }
+            self.listed.as_mut().and_then(|listed| listed.tasks.remove(task));
             let profile = self.profiles.acquire(&ready);
             let mut metadata = Metadata::new(&ready, (generation, source), profile, now);
             if let Some((version, expires)) = self.earlier_deadlines.remove(&task)
@@ -307,8 +327,22 @@ impl Backlog {
         } else if metadata.queued > now {
             self.delayed.insert(task, metadata.queued, ready.due_time, now);
         } else {
-            self.watch_start_deadline(task, &metadata);
-            self.cache(task, &metadata, ready);
+            self.enter(task, Some(ready));
+        }
+    }
+
+    /// Adds a task that is due to its lane, with its record if that has been read.
+    fn enter(&mut self, task: CompactId, ready: Option<Ready>) {
+        let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut) else { return };
+        if metadata.profile.fairness_key.is_some() {
+            let held = self.gate.first_round(metadata);
+            self.turns.enter(metadata, held);
+        }
+        let metadata = metadata.clone();
+        self.watch_start_deadline(task, &metadata);
+        match ready.filter(|ready| ready.omitted == 0) {
+            Some(ready) => self.cache(task, &metadata, ready),
+            None => self.enter_uncached(task, &metadata),
         }
     }
 
@@ -335,16 +369,36 @@ impl Backlog {
         }
     }
 
-    /// Returns the lanes that a worker can run, each with the rank of its first task.
-    pub(crate) fn fronts(&self) -> impl Iterator<Item = (&Rank, &LaneId)> {
-        self.lanes.served.iter().filter_map(|(id, lane)| Some((lane.first()?, id)))
+    /// Returns the lanes that a worker can run and that `is_wanted` selects, each with the order of
+    /// its first task. `is_wanted` also receives the groups of workers that can run the lane.
+    pub(crate) fn fronts(
+        &self,
+        is_wanted: impl Fn(&LaneId, &[usize]) -> bool,
+    ) -> impl Iterator<Item = (Order, &LaneId)> {
+        let lanes = self.lanes.served.iter().filter(move |(id, lane)| is_wanted(id, &lane.groups));
+        lanes.filter_map(|(id, lane)| Some((self.lanes.order(id, lane, *lane.first()?), id)))
     }
 
-    /// Returns the lanes that a worker can run, ordered by the rank of each lane's first task.
+    /// Returns the lanes that a worker can run, in the order of their first tasks.
     pub(crate) fn lanes_by_rank(&self) -> Vec<LaneId> {
-        let mut fronts: Vec<_> = self.fronts().collect();
+        let mut fronts: Vec<_> = self.fronts(|_, _| true).collect();
         fronts.sort_unstable();
         fronts.into_iter().map(|(_, id)| Arc::clone(id)).collect()
+    }
+
+    /// Returns the positions of the ability lists that can run a lane, in ascending order.
+    pub(crate) fn groups(&self, id: &LaneId) -> &[usize] {
+        self.lanes.served.get(id).map_or(&[], |lane| &lane.groups)
+    }
+
+    /// Returns the turn of the lanes without fairness keys.
+    pub(crate) fn shared_turn(&self) -> u64 {
+        self.lanes.shared_turn
+    }
+
+    /// Returns the order of the task at `position` in a lane among the tasks of all lanes.
+    pub(crate) fn order(&self, id: &LaneId, position: usize) -> Option<Order> {
+        Some(self.lanes.order(id, self.lanes.served.get(id)?, *self.rank(id, position)?))
     }
 
     /// Returns the rank of the task at `position` in a lane. After the first task, only the
@@ -389,6 +443,8 @@ impl Backlog {
         let metadata = self.metadata(rank.task)?.clone();
         let ready = self.leave_lane(rank.task, &metadata)?;
         self.gate.remove(rank.task, &metadata);
+        self.turns.on_taken(&metadata);
+        self.lanes.on_taken(id, rank);
         self.since_promotion += 1;
         Some(ready)
     }
@@ -510,10 +566,7 @@ impl Backlog {
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<Expired> {
         let now = Moment::from(now);
         while let Some(task) = self.delayed.pop_due(now) {
-            if let Some(metadata) = self.metadata(task).cloned() {
-                self.watch_start_deadline(task, &metadata);
-                self.enter_uncached(task, &metadata);
-            }
+            self.enter(task, None);
         }
         while let Some(task) = pop_due(&mut self.rereads, now) {
             if let Some(Slot::Unread { source: Source::Rejection, .. }) = self.slots.get(task) {

@@ -348,6 +348,7 @@ impl LeaderLoop<'_> {
                 }
                 Ok(disconnected)
             }
+            Reply::PageFetched(request, outcome) => self.handle_page(scheduler, &request, outcome),
             Reply::Assigned { worker, ready, outcome } => {
                 self.handle_assigned(scheduler, (&worker, ready), outcome, out)
             }

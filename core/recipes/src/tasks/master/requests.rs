@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::future::{FutureExt, try_join_all};
 use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
 use pinfold_client::ErrorCode::NodeExists;
+use pinfold_client::internal::{HeadPage, HeadRange, read_head_page};
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
 use tokio::sync::Semaphore;
 
@@ -21,7 +22,7 @@ use crate::base::payload::{decode, encode};
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{create_persistent_op, none_if_missing};
 use crate::tasks::layout::Layout;
-use crate::tasks::master::backlog::{Expired, Ready, decode_ready};
+use crate::tasks::master::backlog::{Expired, PageRequest, Ready, decode_ready};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{WindowWrite, WriteKind};
 use crate::tasks::master::scheduler::Action;
@@ -52,6 +53,8 @@ const MAX_CONCURRENT_LOOKUPS: usize = 256;
 pub(crate) enum Reply {
     /// A waiting task that was read, with its generation.
     Fetched(TaskId, u64, Result<Option<Ready>, Error>),
+    /// The headers of listed tasks, or `None` if the server has no such pages.
+    PageFetched(PageRequest, Result<Option<HeadPage>, Error>),
     Assigned {
         worker: String,
         ready: Ready,
@@ -179,6 +182,7 @@ impl<'a> Requests<'a> {
                 return in_flight.writes.push_back((OrderedWrite::Windows(writes), pending));
             }
             Action::CreateWindowParent => self.create_parent(&self.layout.limits()),
+            Action::FetchPage(request) => self.fetch_page(request),
             Action::ReadControls => self.read_controls(),
             Action::ReadWorker { worker } => self.read_worker(worker),
             Action::SuspendWorker { worker } => self.suspend_worker(worker),
@@ -221,6 +225,13 @@ impl<'a> Requests<'a> {
             }
             Reply::Fetched(task, generation, outcome)
         }
+    }
+
+    fn fetch_page(&self, request: PageRequest) -> Request {
+        let PageRequest { first, last, whole_bytes, .. } = &request;
+        let range = HeadRange::new(first.as_str(), last.as_str(), *whole_bytes);
+        let pending = read_head_page(self.client, &self.layout.tasks(), range);
+        Box::pin(async move { Reply::PageFetched(request, pending.await) })
     }
 
     fn assign(&self, worker: &str, ready: &Ready, windows: &[WindowWrite]) -> PendingWrite {
@@ -453,7 +464,7 @@ impl<'a> Requests<'a> {
 }
 
 /// Applies the master's rules to a task that it has just read.
-fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32) {
+pub(super) fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32) {
     ready.limit.clone_from(&ready.head.options.limit);
     ready.head.options.max.get_or_insert(max_attempts);
     ready.head.scheduling.turn =

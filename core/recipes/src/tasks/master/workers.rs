@@ -1,6 +1,6 @@
 //! The master's view of the live workers, and the rules for which of them may receive a task.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,6 +60,8 @@ pub(crate) struct WorkerState {
     /// The worker's record, or `None` until it has been read. A worker without a record receives no
     /// tasks.
     pub(crate) head: Option<WorkerHead>,
+    /// The position of the worker's abilities among the distinct ones of all workers.
+    pub(super) group: usize,
     /// The number of reads of the record that are in flight. The worker receives no tasks until
     /// they finish, because its capacity may have dropped.
     pub(crate) reads: u32,
@@ -132,12 +134,10 @@ impl WorkerState {
         self.head.as_ref().is_some_and(|head| head.isolates)
     }
 
-    fn is_capable(&self, lane: &LaneId) -> bool {
-        self.head.as_ref().is_some_and(|head| {
-            head.capacity > 0
-                && head.supports_links(lane.links_version)
-                && lane.accepts(&head.abilities)
-        })
+    fn is_capable(&self, lane: &LaneId, groups: &[usize]) -> bool {
+        groups.binary_search(&self.group).is_ok()
+            && (self.head.as_ref())
+                .is_some_and(|head| head.capacity > 0 && head.supports_links(lane.links_version))
     }
 
     fn as_load<'a>(&'a self, worker: &'a str) -> Option<WorkerLoad<'a>> {
@@ -183,26 +183,41 @@ pub(crate) struct Workers {
 }
 
 impl Workers {
-    pub(crate) fn has_capacity(&self) -> bool {
-        self.states.values().any(WorkerState::has_room)
+    /// Returns the groups in which a worker has room, in ascending order.
+    pub(crate) fn groups_with_room(&self) -> Vec<usize> {
+        let mut groups = Vec::new();
+        for state in self.states.values().filter(|state| state.has_room()) {
+            if let Err(at) = groups.binary_search(&state.group) {
+                groups.insert(at, state.group);
+            }
+        }
+        groups
     }
 
-    pub(crate) fn abilities(&self) -> AbilitySets {
+    /// Groups the workers by their abilities, and returns those of each group.
+    pub(crate) fn regroup(&mut self) -> AbilitySets {
         let heads = self.states.values().filter_map(|state| state.head.as_ref());
-        heads.map(|head| head.abilities.clone()).collect()
+        let distinct: BTreeSet<_> = heads.map(|head| &head.abilities).collect();
+        let distinct: Vec<_> = distinct.into_iter().cloned().collect();
+        for WorkerState { head, group, .. } in self.states.values_mut() {
+            let found = head.as_ref().and_then(|head| distinct.binary_search(&head.abilities).ok());
+            *group = found.unwrap_or_default();
+        }
+        distinct.into_iter().collect()
     }
 
     /// Returns the workers that may receive `ready`, a task of `lane` that has been due for
-    /// `waited`. For an isolated attempt, this also reserves a worker.
+    /// `waited`, and that the workers in `groups` can run. For an isolated attempt, this also
+    /// reserves a worker.
     pub(crate) fn eligible(
         &mut self,
-        lane: &LaneId,
+        (lane, groups): (&LaneId, &[usize]),
         ready: &Ready,
         waited: Duration,
         now: Instant,
     ) -> Eligible<'_> {
         let Workers { states, reservations, awaits_slot } = self;
-        let capable = states.iter().filter(|(_, state)| state.is_capable(lane));
+        let capable = states.iter().filter(|(_, state)| state.is_capable(lane, groups));
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
         let capable = capable.map(|(id, state)| {
             (id.as_str(), state.throttle.health(state.load(), now), (id.as_str(), state))

@@ -36,13 +36,14 @@ const MIN_DOWNLOAD_RATE: usize = 128 << 10;
 impl TaskHead {
     /// Returns `true` if the next assignment of this waiting task may be an ordinary one.
     ///
-    /// Only the first assignment may, so a task has at most one run that does not count. Keys,
-    /// limits, short deadlines and [`Downloads`] all depend on the exact time of the start.
+    /// Only the first assignment may, so a task has at most one run that does not count.
+    /// Debouncing, limits, short deadlines and [`Downloads`] all depend on the exact time of the
+    /// start.
     pub(crate) fn may_be_ordinary(&self, payload_bytes: usize) -> bool {
         self.scheduling.turn == 0
             && !self.is_last_attempt()
             && !self.is_suspect()
-            && self.options.key.is_empty()
+            && !self.options.debounced
             && self.options.limit.is_none()
             && delivery_timeout(self.options.limits) == OFFER_TIMEOUT
             && payload_bytes <= MAX_PREFETCHED_PAYLOAD

@@ -101,6 +101,7 @@ pub struct TaskOptions {
     outcomes: Vec<(String, TaskId)>,
     on_failure: String,
     share_last_attempt: bool,
+    fairness_key: String,
     on_failure_options: Option<Box<TaskOptions>>,
     submit_once: bool,
     /// The name of the submission's receipt, or an empty string.
@@ -230,6 +231,12 @@ impl TaskOptions {
     /// A task with only one attempt then fails if that process ends because of another task.
     pub fn share_last_attempt(self, share: bool) -> TaskOptions {
         TaskOptions { share_last_attempt: share, ..self }
+    }
+
+    /// Sets a key, such as a customer. Within a priority, the keys that have waiting tasks take
+    /// turns, and the tasks without one count as one key.
+    pub fn fairness_key(self, key: impl Into<String>) -> TaskOptions {
+        TaskOptions { fairness_key: key.into(), ..self }
     }
 
     /// Limits the tasks that share a key. The default, `KeyLimit::default()`, sets no limit.
@@ -432,6 +439,7 @@ impl TaskOptions {
             outcomes: Vec::new(),
             on_failure: head.links.on_failure().to_owned(),
             share_last_attempt: head.share_last,
+            fairness_key: head.fair.clone(),
             on_failure_options: None,
             submit_once: head.links.submits_once(),
             receipt: String::new(),
@@ -479,6 +487,8 @@ impl TaskOptions {
             share_last: self.share_last_attempt,
             failure_type: None,
             exclusive: self.key_lifetime()? == KeyUntil::Finished,
+            debounced: self.replace || self.key_lifetime()? == KeyUntil::Started,
+            fair: self.fairness_key.clone(),
         };
         Ok(TaskHead {
             attempt: 1,
@@ -595,6 +605,11 @@ impl TaskOptions {
 
     fn check(&self) -> Result<(), Error> {
         metadata::check(&self.metadata)?;
+        let length = self.fairness_key.len();
+        if length > MAX_KEY {
+            let message = format!("fairness_key has {length} bytes, the limit is {MAX_KEY}");
+            return Err(invalid_argument(message));
+        }
         if self.max_attempts == Some(0) {
             return Err(invalid_argument("max_attempts must be at least 1"));
         }

@@ -84,6 +84,11 @@ impl JobSelection {
         self.states.iter().any(|state| state.can_be_in(TaskState::Waiting))
     }
 
+    /// Returns `true` if jobs are selected by their task or by their failure.
+    pub(crate) fn depends_on_record(&self) -> bool {
+        self.names.is_some() || !self.error_types.is_empty()
+    }
+
     /// Checks every condition except the state, which can take further reads.
     pub(crate) fn has_record(&self, job: &FoundTask) -> bool {
         let (error_type, (name, pattern)) = (job.head.history.error_type(), &self.failure);

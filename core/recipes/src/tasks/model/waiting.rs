@@ -126,6 +126,13 @@ impl Restrictions {
     }
 }
 
+impl TaskHead {
+    /// Returns `true` if the lingering handler of any worker can keep the task waiting.
+    pub(crate) fn depends_on_handlers(&self) -> bool {
+        self.options.limit.is_some() || self.scheduling.cancelled_run.is_some()
+    }
+}
+
 /// Returns why a task is not running, or `None` if it is running or has finished.
 ///
 /// `workforce` and `restrictions` matter only for a due task.

@@ -393,7 +393,10 @@ impl<'a> Retry<'a> {
         };
         let mut tasks = vec![first];
         if first != last {
-            let listing = Listing::ascending(self.layout.dead(), FULL_PAGE);
+            // In a bulk retry, full pages would list the same dead letters for every input.
+            let span = last.expand().sequence().saturating_sub(first.expand().sequence());
+            let page_len = u16::try_from(span).unwrap_or(u16::MAX).clamp(1, FULL_PAGE);
+            let listing = Listing::ascending(self.layout.dead(), page_len);
             let mut listing = listing.after(Some(&first.expand()));
             while tasks.last() < Some(&last)
                 && let Some(page) = listing.next_ids(self.client).await?

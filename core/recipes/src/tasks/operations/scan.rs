@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{ConnectionLoss, NoAuth, Unimplemented};
 use pinfold_client::{AddWatchMode, Client, Error, ReadOp, Stat};
 
-use crate::base::bulk::{self, window};
+use crate::base::bulk::{self, HeadReader, window};
 use crate::base::retry::Backoff;
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
@@ -26,6 +27,8 @@ use crate::tasks::record::compact::CompactId;
 
 /// The maximum number of listings or reads that are in flight.
 pub(crate) const MAX_IN_FLIGHT: usize = 256;
+/// The maximum number of parents whose headers are read concurrently.
+const MAX_PARENTS_READ: usize = 2;
 /// The number of passes over one page after which a scan accepts that it may have missed a task.
 const MAX_PASSES: u32 = 8;
 /// How often the tasks that have moved are listed again, before each is located by itself.
@@ -35,6 +38,8 @@ pub(crate) const MAX_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Where a listing has seen a task: the kind of parent znode, and the worker of an assignment.
 pub(crate) type Place = (TaskState, String);
+
+type Read = Result<(Bytes, Stat), Error>;
 
 /// A cursor over the tasks in some places, in the order of their IDs.
 ///
@@ -51,6 +56,8 @@ pub(crate) struct Scan<'a> {
     only: Option<BTreeSet<u64>>,
     is_descending: bool,
     page_len: u16,
+    /// The reader of headers, if the caller needs no payloads.
+    heads: Option<HeadReader>,
     /// The workers that have a parent for assignments, or `None` before the first pass.
     workers: Option<Vec<String>>,
     /// Whether the queue has changed during a pass, and the server can report its changes.
@@ -80,6 +87,7 @@ impl<'a> Scan<'a> {
             only: None,
             is_descending: false,
             page_len: FULL_PAGE,
+            heads: None,
             workers: None,
             is_watching: false,
             gap: None,
@@ -105,6 +113,16 @@ impl<'a> Scan<'a> {
     /// Sets the number of tasks that one request lists.
     pub(crate) fn page_len(self, page_len: u16) -> Scan<'a> {
         Scan { page_len, ..self }
+    }
+
+    /// Lets [`Scan::read`] leave out payloads and results. It must then be given adjacent tasks.
+    pub(crate) fn without_payloads(self) -> Scan<'a> {
+        Scan { heads: Some(HeadReader::default()), ..self }
+    }
+
+    /// Returns `true` if [`Scan::read`] has to transfer whole records.
+    pub(crate) fn reads_payloads(&self) -> bool {
+        self.heads.as_ref().is_none_or(HeadReader::reads_payloads)
     }
 
     /// Returns the next tasks, each with the place where it was last seen, or `None` at the end.
@@ -199,14 +217,10 @@ impl<'a> Scan<'a> {
         listed: &[(TaskId, Place)],
         found: &mut Vec<(TaskId, Location)>,
     ) -> Result<Vec<TaskId>, Error> {
-        let this = &*self;
-        let read = |index: usize| {
-            let (task, (place, worker)) = &listed[index];
-            let path = FoundTask::path_of(this.layout, task, *place, worker);
-            this.retry(move || bulk::get(this.client, &path))
+        let reads = match &self.heads {
+            Some(heads) => self.read_heads(heads, listed).await,
+            None => self.read_records(listed).await,
         };
-        let reads = stream::iter(0..listed.len()).map(read);
-        let reads: Vec<_> = reads.buffered(window(self.client, MAX_IN_FLIGHT)).collect().await;
         let mut moved = Vec::new();
         for ((task, place), read) in listed.iter().cloned().zip(reads) {
             match self.skip_unreadable(none_if_missing(read))? {
@@ -216,6 +230,39 @@ impl<'a> Scan<'a> {
             }
         }
         Ok(moved)
+    }
+
+    async fn read_records(&self, listed: &[(TaskId, Place)]) -> Vec<Read> {
+        let read = |index: usize| {
+            let (task, (place, worker)) = &listed[index];
+            let path = FoundTask::path_of(self.layout, task, *place, worker);
+            self.retry(move || bulk::get(self.client, &path))
+        };
+        let reads = stream::iter(0..listed.len()).map(read);
+        reads.buffered(window(self.client, MAX_IN_FLIGHT)).collect().await
+    }
+
+    async fn read_heads(&self, heads: &HeadReader, listed: &[(TaskId, Place)]) -> Vec<Read> {
+        let mut groups = BTreeMap::<String, Vec<usize>>::new();
+        for (index, (_, place)) in listed.iter().enumerate() {
+            groups.entry(self.parent(place)).or_default().push(index);
+        }
+        let read = async |(parent, indices): (String, Vec<usize>)| {
+            let names: Vec<_> = indices.iter().map(|index| listed[*index].0.as_str()).collect();
+            let reads = heads.read(self.client, &parent, &names).await;
+            Vec::from_iter(indices.into_iter().zip(reads))
+        };
+        let groups = stream::iter(groups).map(read).buffered(window(self.client, MAX_PARENTS_READ));
+        let mut reads = groups.concat().await;
+        reads.sort_unstable_by_key(|(index, _)| *index);
+        reads.into_iter().map(|(_, read)| read).collect()
+    }
+
+    fn parent(&self, (place, worker): &Place) -> String {
+        match place {
+            Assigned => self.layout.assignments(worker),
+            _ => place.parent(self.layout),
+        }
     }
 
     /// Repeats a pass over the next page until it is exact.
@@ -316,12 +363,9 @@ impl<'a> Scan<'a> {
     /// reply covers, and the parent's stat.
     async fn list_parent(
         &self,
-        (place, worker): &Place,
+        place: &Place,
     ) -> Result<(Vec<CompactId>, Range<u64>, Stat), Error> {
-        let parent = match place {
-            Assigned => self.layout.assignments(worker),
-            _ => place.parent(self.layout),
-        };
+        let parent = self.parent(place);
         let Range { start, end } = self.numbers;
         let page_len = u16::try_from(end - start).unwrap_or(u16::MAX).min(self.page_len);
         let mut listing = match self.is_descending {

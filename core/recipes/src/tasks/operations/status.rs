@@ -10,14 +10,14 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use futures::future::{FutureExt, join_all, try_join_all};
+use futures::future::{FutureExt, try_join_all};
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error, Stat};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::counts::StateCounts;
-use crate::base::bulk::{read_all, window};
+use crate::base::bulk::{HeadReader, read_all};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::{Layout, RecordKind};
@@ -33,7 +33,7 @@ use crate::tasks::operations::locate::locate;
 use crate::tasks::operations::marked::followed;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Cause, TaskId, worker_head};
+use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
 
 /// The maximum number of records that are read concurrently.
 pub(crate) const MAX_IN_FLIGHT: usize = 64;
@@ -156,7 +156,7 @@ impl StateReader {
         }
         let (workforce, restrictions) = match standing {
             Standing::Due { .. } => {
-                let workforce = self.workforce().await?;
+                let workforce = self.workforce(Some(&task.head)).await?;
                 let read = || self.read_restrictions(task, &workforce);
                 let restrictions = retry_on_disconnect(&self.client, read).await?;
                 (workforce, restrictions)
@@ -277,22 +277,43 @@ impl StateReader {
     }
 
     /// Returns the queue's workers, and whether anything keeps them from receiving tasks.
-    pub(crate) async fn workforce(&self) -> Result<Workforce, Error> {
-        retry_on_disconnect(&self.client, || self.read_workforce()).await
+    ///
+    /// If the workers only matter for one `task`, and one of them can receive it, the others may be
+    /// left out. Only the workers that can run `task` are checked for a pause, until one has none.
+    pub(crate) async fn workforce(&self, task: Option<&TaskHead>) -> Result<Workforce, Error> {
+        retry_on_disconnect(&self.client, || self.read_workforce(task)).await
     }
 
-    async fn read_workforce(&self) -> Result<Workforce, Error> {
+    async fn read_workforce(&self, task: Option<&TaskHead>) -> Result<Workforce, Error> {
         let StateReader { client, layout, .. } = self;
         let paused = client.exists(&layout.paused());
-        let masters = client.get_children(&layout.master());
+        let masters = client.exists(&layout.master());
         let ids = client.get_children(&layout.workers());
         let is_paused = paused.await?.is_some();
-        let has_master = none_if_missing(masters.await)?.is_some_and(|it| !it.0.is_empty());
-        let ids = none_if_missing(ids.await)?.unwrap_or_default().0;
-        let mut workers = Vec::new();
-        for batch in ids[..ids.len().min(MAX_WORKERS_READ)].chunks(window(client, MAX_IN_FLIGHT)) {
-            for read in join_all(batch.iter().map(|id| read_worker(client, layout, id))).await {
-                workers.extend(read?);
+        let has_master = masters.await?.is_some_and(|stat| stat.num_children > 0);
+        let mut ids = none_if_missing(ids.await)?.unwrap_or_default().0;
+        ids.sort_unstable();
+        let unread: Vec<_> = ids.iter().take(MAX_WORKERS_READ).map(String::as_str).collect();
+        let (heads, mut workers, mut is_served) = (HeadReader::default(), Vec::new(), false);
+        let (first, others) = unread.split_at(unread.len().min(1));
+        for batch in [first, others] {
+            for (id, read) in batch.iter().zip(heads.read(client, &layout.workers(), batch).await) {
+                let head = none_if_unreadable(read)?.and_then(|(data, _)| worker_head(&data));
+                let Some(head) = head else { continue };
+                let task = task.filter(|task| task.options.needs.are_met_by(&head.abilities));
+                let mut is_paused = false;
+                if let Some(task) = task.filter(|_| !is_served) {
+                    let marker =
+                        none_if_unreadable(client.exists(&layout.paused_worker(id)).await)?;
+                    is_paused = marker.flatten().is_some();
+                    is_served = !is_paused
+                        && head.capacity > 0
+                        && head.supports_links(task.options.links.version());
+                }
+                workers.push(RegisteredWorker { head, is_paused, assigned: 0 });
+            }
+            if is_served && has_master && task.is_some_and(|task| !task.depends_on_handlers()) {
+                break;
             }
         }
         Ok(Workforce { is_paused, has_master, registered: ids.len(), workers })
@@ -325,20 +346,4 @@ fn stat_of(
         Err(error) if error.is(NoAuth) => Ok(Some(Stat::default())),
         read => read,
     })
-}
-
-/// Returns `None` if the worker has left, or if this session cannot read its registration.
-async fn read_worker(
-    client: &Client,
-    layout: &Layout,
-    id: &str,
-) -> Result<Option<RegisteredWorker>, Error> {
-    let registration = client.get(&layout.worker(id));
-    let marker = client.exists(&layout.paused_worker(id));
-    let assignments = client.exists(&layout.assignments(id));
-    let head = none_if_unreadable(registration.await)?.and_then(|(data, _)| worker_head(&data));
-    let is_paused = none_if_unreadable(marker.await)?.flatten().is_some();
-    let assignments = none_if_unreadable(assignments.await)?.flatten();
-    let assigned = assignments.map_or(0, |stat| stat.num_children.unsigned_abs().into());
-    Ok(head.map(|head| RegisteredWorker { head, is_paused, assigned }))
 }

@@ -48,7 +48,7 @@ impl<'de> Visitor<'de> for HeadVisitor {
         while let Some(Name(name)) = map.next_key()? {
             read_field! { map, name, head.options, StoredOptions {
                 max, priority, needs, key, keep, backoff, jitter, limits, metadata, share_last,
-                failure_type, exclusive; limit, links
+                failure_type, exclusive, debounced, fair; limit, links
             } }
             read_field! { map, name, head.scheduling, Scheduling {
                 turn, not_before, delay, waited, progress, from, assigned_attempt, unstarted, apart,

@@ -214,17 +214,32 @@ impl WorkerLoop {
     async fn warn_if_no_master(&self) -> Infallible {
         let (client, parent) = (&self.client, self.layout.master());
         let mut has_warned = false;
-        while let Ok((candidates, _, mut changed)) =
-            retry_on_disconnect(client, || client.get_children_watch(&parent)).await
+        while let Ok((candidates, _)) =
+            retry_on_disconnect(client, || client.get_children(&parent)).await
         {
-            has_warned &= candidates.is_empty();
-            if candidates.is_empty() && !has_warned {
-                // A worker that accepts no tasks, for example while it stops, needs no master.
-                let is_idle = || *self.held_tasks.usable.borrow() == 0;
-                if timeout(MASTER_CHECK_DELAY, changed.next()).await.is_ok() || is_idle() {
-                    continue;
+            // Each App's worker is a candidate too, so no two of them watch the same one.
+            let sequence = |name: &&String| name.rsplit('-').next().map(str::to_owned);
+            if let Some(newest) = candidates.iter().max_by_key(sequence) {
+                let path = format!("{parent}/{newest}");
+                match retry_on_disconnect(client, || client.exists_watch(&path)).await {
+                    Ok((Some(_), mut changed)) => drop(changed.next().await),
+                    Ok((None, _)) => {}
+                    Err(_) => break,
                 }
-                has_warned = true;
+                has_warned = false;
+                continue;
+            }
+            let watched = retry_on_disconnect(client, || client.get_children_watch(&parent));
+            let Ok((candidates, _, mut changed)) = watched.await else { break };
+            // A worker that accepts no tasks, for example while it stops, needs no master.
+            let is_idle = || *self.held_tasks.usable.borrow() == 0;
+            if !candidates.is_empty()
+                || timeout(MASTER_CHECK_DELAY, changed.next()).await.is_ok()
+                || is_idle()
+            {
+                continue;
+            }
+            if !std::mem::replace(&mut has_warned, true) {
                 let (worker, root) = (&self.options.id, self.layout.root());
                 tracing::warn!(worker, root, "no master is running; this worker receives no tasks");
             }

@@ -806,6 +806,12 @@ public class SubmitOptions internal constructor() {
      */
     public var shareLastAttempt: Boolean = false
 
+    /**
+     * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting
+     * tasks take turns. The tasks without one count as one key.
+     */
+    public var fairnessKey: String = ""
+
     /** Returns the options in the order of the API table. */
     internal fun values(): Array<Value> =
         arrayOf(
@@ -835,6 +841,7 @@ public class SubmitOptions internal constructor() {
             values(after) { value(it) },
             value(onFailure),
             value(shareLastAttempt),
+            value(fairnessKey),
         )
 }
 

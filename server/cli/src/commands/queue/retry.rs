@@ -10,9 +10,6 @@ use super::{QueueSession, id_line, print, with_queue};
 use crate::commands::Failure;
 use crate::output::Progress;
 
-/// The causes of the jobs that are retried by default.
-const FAILURES: [Cause; 4] = [Cause::Failed, Cause::Vanished, Cause::Deadline, Cause::Unreadable];
-
 /// Arguments of `queue retry`.
 #[derive(Debug, Args)]
 pub(crate) struct Retry {
@@ -44,16 +41,19 @@ pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
     let are_named = !tasks.is_empty();
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let progress = Progress::timing("retrying jobs");
-        if !are_named {
-            let causes =
-                if arguments.causes.is_empty() { &FAILURES } else { &arguments.causes[..] };
-            tasks = queue.dead_tasks(causes).await?;
-        }
-        if !arguments.filters.is_empty() {
-            let selection =
-                arguments.filters.select(&queue, [JobState::Failed, JobState::Cancelled]).await?;
-            let selected = queue.select_jobs(&selection).await?;
-            tasks.retain(|task| selected.binary_search(task).is_ok());
+        if !are_named && arguments.causes.is_empty() {
+            let selection = arguments.filters.select(&queue, [JobState::Failed]).await?;
+            tasks = queue.select_jobs(&selection).await?;
+        } else {
+            if !are_named {
+                tasks = queue.dead_tasks(&arguments.causes).await?;
+            }
+            if !arguments.filters.is_empty() {
+                let states = [JobState::Failed, JobState::Cancelled];
+                let selected =
+                    queue.select_jobs(&arguments.filters.select(&queue, states).await?).await?;
+                tasks.retain(|task| selected.binary_search(task).is_ok());
+            }
         }
         let outcomes = queue.retry_many(&tasks).await;
         drop(progress);

@@ -14,7 +14,7 @@ use pinfold_client::{Client, Error, MultiOp, Stat};
 use serde::Deserialize;
 
 use super::{Inner, TaskQueue};
-use crate::base::bulk::{self, Batcher, window};
+use crate::base::bulk::{self, Batcher, HeadReader, window};
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
@@ -162,13 +162,35 @@ impl Purge<'_> {
                 continue;
             }
             // The workers take the oldest tasks, so start at the other end.
+            let heads = HeadReader::default();
             let mut listing = Listing::descending(self.parent(&place), FULL_PAGE);
             while let Some(mut tasks) = listing.next_ids(self.client).await? {
                 tasks.retain(|task| only.is_none_or(|only| only.contains(task)));
+                let tasks = self.preselect(&heads, &place, tasks).await;
                 self.delete_all(&place, tasks, &mut rejection).await?;
             }
         }
         rejection.map_or(Ok(()), Err)
+    }
+
+    /// Leaves out the tasks whose headers are not selected, so that their payloads are not read.
+    async fn preselect(
+        &self,
+        heads: &HeadReader,
+        place: &Place,
+        tasks: Vec<TaskId>,
+    ) -> Vec<TaskId> {
+        if !self.options.jobs.depends_on_record() || heads.reads_payloads() {
+            return tasks;
+        }
+        let names: Vec<_> = tasks.iter().map(TaskId::as_str).collect();
+        let reads = heads.read(self.client, &self.parent(place), &names).await;
+        let may_be_selected = |(task, read): (TaskId, Result<_, _>)| {
+            let Ok((data, stat)) = read else { return Some(task) };
+            let found = FoundTask::new(task, place.0, place.1.clone(), data, stat);
+            self.options.jobs.has_record(&found).then_some(found.id)
+        };
+        tasks.into_iter().zip(reads).filter_map(may_be_selected).collect()
     }
 
     /// Deletes `tasks` concurrently, and keeps the first request that the server rejects.

@@ -35,7 +35,10 @@ impl Backlog {
         self.unread.remove(task);
         // A delay depends on the servers' clock, which may have been set by then.
         let is_delayed = ready.due_time.is_some() || !ready.due_in.is_zero();
-        if !is_delayed && self.blocked.bytes + size(&ready) <= self.budget / BUDGET_FRACTION {
+        if !is_delayed
+            && ready.omitted == 0
+            && self.blocked.bytes + size(&ready) <= self.budget / BUDGET_FRACTION
+        {
             self.blocked.bytes += size(&ready);
             let ready = Ready { generation: self.generation.into(), ..ready };
             self.blocked.records.insert(task, (ready, now));

@@ -54,7 +54,7 @@ impl Backlog {
         while self.reading.len() < self.window
             && self.bytes_in_flight + self.average_size.min(max_bytes).max(1) <= max_bytes
         {
-            let Some((task, ())) = self.unread.pop_first() else { break };
+            let Some(task) = self.pop_unread() else { break };
             let Some(slot) = self.slots.get(task) else { continue };
             let key = (task, slot.generation());
             self.bytes_in_flight += self.average_size;

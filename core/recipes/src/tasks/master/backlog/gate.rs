@@ -5,6 +5,7 @@
 //! are held here, where they add nothing to the cost of choosing the next task.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use tokio::time::Instant;
@@ -31,6 +32,8 @@ type Moves = BTreeMap<CompactId, bool>;
 #[derive(Debug, Default)]
 struct KeyQueue {
     needs: Needs,
+    /// Whether the tasks have fairness keys. Their ranks do not compare with those of others.
+    is_fair: bool,
     admitted: PackedMap<Rank, Arc<KeyLimit>>,
     held: PackedMap<Rank, Arc<KeyLimit>>,
     /// All tasks of the queue, ordered by the time at which they started waiting.
@@ -42,6 +45,10 @@ struct KeyQueue {
 }
 
 impl KeyQueue {
+    fn is_for(&self, lane: &LaneId) -> bool {
+        self.needs == lane.needs && self.is_fair == lane.is_fair
+    }
+
     /// Admits the longest run of tasks at the front that have the same limit and fit its room.
     fn balance(&mut self, room: &impl Fn(&KeyLimit) -> u32, moves: &mut Moves) {
         let room = |limit: &KeyLimit| room(limit).min(MAX_ADMITTED) as usize;
@@ -108,19 +115,27 @@ pub(super) struct Gate {
 impl Gate {
     fn queue_of(&mut self, metadata: &Metadata) -> Option<&mut KeyQueue> {
         let queues = self.queues.get_mut(&metadata.profile.limit.as_ref()?.key)?;
-        queues.iter_mut().find(|queue| queue.needs == metadata.profile.lane.needs)
+        queues.iter_mut().find(|queue| queue.is_for(&metadata.profile.lane))
+    }
+
+    /// Returns the round of the first task that waits for the same limit with the same priority.
+    pub(super) fn first_round(&mut self, metadata: &Metadata) -> Option<NonZeroU32> {
+        let queue = self.queue_of(metadata)?;
+        let (priority, round) =
+            queue.admitted.first_key().or(queue.held.first_key())?.class.parts()?;
+        (priority.0 == metadata.priority).then_some(round)
     }
 
     /// Adds a task that is entering its lane. Does nothing if the task has no limit or is known.
     pub(super) fn insert(&mut self, task: CompactId, metadata: &Metadata) {
         let (Some(limit), lane) = (&metadata.profile.limit, &metadata.profile.lane) else { return };
         let queues = self.queues.entry(limit.key.clone()).or_default();
-        let index =
-            queues.iter().position(|queue| queue.needs == lane.needs).unwrap_or_else(|| {
-                queues.reserve_exact(1);
-                queues.push(KeyQueue { needs: lane.needs.clone(), ..KeyQueue::default() });
-                queues.len() - 1
-            });
+        let index = queues.iter().position(|queue| queue.is_for(lane)).unwrap_or_else(|| {
+            queues.reserve_exact(1);
+            let (needs, is_fair) = (lane.needs.clone(), lane.is_fair);
+            queues.push(KeyQueue { needs, is_fair, ..KeyQueue::default() });
+            queues.len() - 1
+        });
         let queue = &mut queues[index];
         if queue.ages.contains((metadata.since, task)) {
             return;

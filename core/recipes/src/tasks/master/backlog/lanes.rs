@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use super::{Ready, size};
@@ -32,7 +33,32 @@ pub(super) enum Class {
     /// The task was moved to the front to prevent starvation. No task is promoted while its lane
     /// has a promoted task.
     Promoted,
-    Priority(Reverse<i32>),
+    /// The priority, and the round in which the task's fairness key has its turn.
+    Priority(Reverse<i32>, NonZeroU32),
+}
+
+impl Class {
+    /// Returns the priority and the round, unless the task is promoted.
+    pub(super) fn parts(self) -> Option<(Reverse<i32>, NonZeroU32)> {
+        if let Class::Priority(priority, round) = self { Some((priority, round)) } else { None }
+    }
+}
+
+/// The sort key of the tasks of different lanes, whose rounds are unrelated.
+///
+/// Within a priority, each lane with fairness keys runs one task of every key in its turn. All
+/// other lanes share a turn for one task, which is the oldest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Order {
+    /// The priority and the turn, or `None` for a promoted task.
+    place: Option<(Reverse<i32>, u64)>,
+    pub(crate) rank: Rank,
+}
+
+impl Order {
+    pub(crate) fn in_turn(self, turn: u64) -> Order {
+        Order { place: self.place.map(|(priority, _)| (priority, turn)), ..self }
+    }
 }
 
 /// The maximum number of tasks at the front of a lane of retries that are considered for a free
@@ -51,6 +77,8 @@ pub(crate) struct LaneKey {
     pub(crate) needs_own_process: bool,
     /// The version of the tasks' links, which workers of earlier releases would ignore.
     pub(crate) links_version: u32,
+    /// Whether the tasks have fairness keys.
+    pub(crate) is_fair: bool,
 }
 
 impl LaneKey {
@@ -61,6 +89,7 @@ impl LaneKey {
             kind: TaskKind::of(head),
             needs_own_process: head.needs_own_process(),
             links_version: head.options.links.version(),
+            is_fair: !head.options.fair.is_empty(),
         })
     }
 
@@ -101,6 +130,10 @@ pub(super) struct Lane {
     /// The lane's tasks, ordered by the time at which they started waiting. A promoted task is not
     /// included.
     pub(super) ages: PackedMap<(Moment, CompactId)>,
+    /// The positions of the ability lists that can run the lane, while it is served.
+    pub(super) groups: Vec<usize>,
+    /// The lane's place in the line, if it has fairness keys.
+    turn: u64,
 }
 
 impl Lane {
@@ -165,6 +198,14 @@ pub(super) struct Lanes {
     pub(super) abilities: AbilitySets,
     /// The functions whose tasks must not be assigned.
     held: BTreeSet<String>,
+    /// The latest place in the line that has been given out.
+    last_turn: u64,
+    /// The place of the lanes without fairness keys.
+    pub(super) shared_turn: u64,
+}
+
+fn groups_of(lane: &LaneId, abilities: &AbilitySets) -> Vec<usize> {
+    abilities.iter().enumerate().filter(|(_, it)| lane.accepts(it)).map(|(at, _)| at).collect()
 }
 
 fn is_runnable<'a>(lane: &LaneId, abilities: impl IntoIterator<Item = &'a Vec<String>>) -> bool {
@@ -178,12 +219,38 @@ impl Lanes {
 
     /// Returns a lane and whether it is served. The lane is created if it does not exist.
     pub(super) fn entry(&mut self, id: &LaneId) -> (&mut Lane, bool) {
-        let is_served = self.served.contains_key(id)
-            || (!self.unserved.contains_key(id)
-                && !self.held.contains(id.needs.function())
-                && is_runnable(id, &self.abilities));
-        let lanes = if is_served { &mut self.served } else { &mut self.unserved };
-        (lanes.entry(Arc::clone(id)).or_default(), is_served)
+        if !self.served.contains_key(id) && !self.unserved.contains_key(id) {
+            let is_held = self.held.contains(id.needs.function());
+            let groups = if is_held { Vec::new() } else { groups_of(id, &self.abilities) };
+            let lanes = if groups.is_empty() { &mut self.unserved } else { &mut self.served };
+            self.last_turn += 1;
+            lanes.insert(Arc::clone(id), Lane { groups, turn: self.last_turn, ..Lane::default() });
+        }
+        match self.served.get_mut(id) {
+            Some(lane) => (lane, true),
+            None => (self.unserved.entry(Arc::clone(id)).or_default(), false),
+        }
+    }
+
+    pub(super) fn order(&self, id: &LaneId, lane: &Lane, rank: Rank) -> Order {
+        let turn = if id.is_fair { lane.turn } else { self.shared_turn };
+        Order { place: rank.class.parts().map(|(priority, _)| (priority, turn)), rank }
+    }
+
+    /// Sends a lane to the end of the line if its turn has ended with the task of rank `taken`.
+    pub(super) fn on_taken(&mut self, id: &LaneId, taken: Rank) {
+        let Some((_, round)) = taken.class.parts() else { return };
+        self.last_turn += 1;
+        if !id.is_fair {
+            self.shared_turn = self.last_turn;
+        } else if let Some(lane) = self.served.get_mut(id)
+            && lane
+                .first()
+                .and_then(|next| next.class.parts())
+                .is_none_or(|(_, next)| next.get() / 2 != round.get() / 2)
+        {
+            lane.turn = self.last_turn;
+        }
     }
 
     pub(super) fn remove(&mut self, id: &LaneId) {
@@ -216,6 +283,7 @@ impl Lanes {
             _ => is_runnable(id, added.iter().copied()),
         };
         self.served.extend(self.unserved.extract_if(.., enters));
+        self.served.iter_mut().for_each(|(id, lane)| lane.groups = groups_of(id, abilities));
         freed
     }
 }

@@ -27,6 +27,8 @@ pub(crate) struct Ready {
     /// The task's limit, if the owner of the backlog enforces it. Only a master does.
     pub(crate) limit: Option<Arc<KeyLimit>>,
     pub(crate) payload: Bytes,
+    /// The number of bytes of the payload that have not been read. Such a record is never cached.
+    pub(crate) omitted: usize,
     pub(crate) version: i32,
     /// The end of the task's delay, if it has one.
     pub(crate) due_time: Option<DueTime>,
@@ -58,6 +60,7 @@ pub(super) fn size(ready: &Ready) -> usize {
         ready.head.history.last.as_ref().map_or(0, |last| last.reason.len() + last.trace.len());
     let metadata = ready.head.options.metadata.iter().map(|(name, value)| name.len() + value.len());
     ready.payload.len()
+        + ready.omitted
         + ready.head.options.links.memory()
         + last
         + metadata.sum::<usize>()
@@ -93,6 +96,7 @@ pub(crate) fn decode_ready(
         head,
         limit: None,
         payload,
+        omitted: (stat.data_length.unsigned_abs() as usize).saturating_sub(data.len()),
         version,
         due_time,
         due_in,

@@ -1,16 +1,18 @@
 //! What the backlog stores for every waiting task.
 //!
-//! Any worker can become the master, so these types are kept small. A task takes 56 bytes here, and
+//! Any worker can become the master, so these types are kept small. A task takes 64 bytes here, and
 //! up to 56 more in the indexes of its lane, its limit key, its delay and its start deadline.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::lanes::{Class, LaneId, LaneKey, Rank};
+use super::turns::NO_ROUND;
 use super::{MIN_WAIT_FOR_PROMOTION, Ready, size};
 use crate::tasks::record::compact::{CompactId, Moment};
 use crate::tasks::record::key_limit::KeyLimit;
@@ -18,7 +20,7 @@ use crate::tasks::record::key_limit::KeyLimit;
 /// The unit in which the size of a record is stored, in bytes.
 const SIZE_UNIT: usize = 256;
 
-const _: () = assert!(size_of::<(CompactId, Slot)>() <= 56);
+const _: () = assert!(size_of::<(CompactId, Slot)>() <= 64);
 
 /// A waiting task. It gets a new generation each time it returns to the queue, which reveals stale
 /// reads.
@@ -74,7 +76,9 @@ pub(super) struct Metadata {
     pub(super) expires: Moment,
     generation: u32,
     pub(super) version: i32,
-    priority: i32,
+    pub(super) priority: i32,
+    /// The round in which the task has its turn.
+    pub(super) round: NonZeroU32,
     size_units: u16,
     pub(super) is_promoted: bool,
     /// Whether the task has missed its start deadline, so that it must never enter a lane again.
@@ -117,6 +121,7 @@ impl Metadata {
             generation,
             version: ready.version,
             priority: ready.head.options.priority,
+            round: NO_ROUND,
             size_units: 0,
             is_promoted: false,
             has_expired: false,
@@ -128,7 +133,7 @@ impl Metadata {
     }
 
     pub(super) fn rank_by_priority(&self, task: CompactId) -> Rank {
-        Rank { class: Class::Priority(Reverse(self.priority)), task }
+        Rank { class: Class::Priority(Reverse(self.priority), self.round), task }
     }
 
     /// Returns the estimated size of the record, in bytes.
@@ -141,17 +146,20 @@ impl Metadata {
     }
 }
 
-/// The lane and the limit of a task. All tasks that agree in both share one value.
+/// The lane, the limit and the fairness key of a task. All tasks that agree in these share one
+/// value.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Profile {
     pub(super) lane: LaneId,
     pub(super) limit: Option<Arc<KeyLimit>>,
+    pub(super) fairness_key: Option<Arc<str>>,
 }
 
 impl Profile {
     fn sort_key(&self) -> impl Ord {
         let limit = self.limit.as_ref();
-        (limit.map(|it| (&it.key, it.max_running, it.max_starts, it.period_ms)), &self.lane)
+        let limit = limit.map(|it| (&it.key, it.max_running, it.max_starts, it.period_ms));
+        (&self.fairness_key, limit, &self.lane)
     }
 }
 
@@ -173,7 +181,9 @@ pub(super) struct Profiles(BTreeSet<Arc<Profile>>);
 
 impl Profiles {
     pub(super) fn acquire(&mut self, ready: &Ready) -> Arc<Profile> {
-        let profile = Profile { lane: LaneKey::of(ready), limit: ready.limit.clone() };
+        let (lane, key) = (LaneKey::of(ready), ready.head.options.fair.as_str());
+        let fairness_key = lane.is_fair.then(|| key.into());
+        let profile = Profile { lane, limit: ready.limit.clone(), fairness_key };
         self.0.get(&profile).cloned().unwrap_or_else(|| {
             let profile = Arc::new(profile);
             self.0.insert(Arc::clone(&profile));

@@ -71,6 +71,7 @@ mod tests {
                 kind: TaskKind::New,
                 needs_own_process: false,
                 links_version: 0,
+                is_fair: false,
             }));
         }
         let start = Instant::now();

@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
+use pinfold_client::internal::HeadPage;
 use pinfold_client::{Error, Stat, Watch};
 
-use super::LeaderLoop;
+use super::{LeaderLoop, TermEnd};
 use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::master::requests::assignment_terms;
-use crate::tasks::master::scheduler::{FoundAssignment, Scan};
+use crate::tasks::master::backlog::{PageRequest, decode_ready};
+use crate::tasks::master::requests::{assignment_terms, prepare_for_assignment};
+use crate::tasks::master::scheduler::{FoundAssignment, Scan, Scheduler};
 use crate::tasks::master::workers::AssignmentTerms;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::controls::{Controls, read_controls};
@@ -38,6 +40,7 @@ impl LeaderLoop<'_> {
         let parents = self.client.get_children(&self.layout.assign());
         let paused = self.client.exists(&self.layout.paused());
         let mut scan = Scan::default();
+        scan.backlog.read_listings_in_pages();
         scan.backlog.insert_listing(self.client, self.layout).await?;
         let read = async |name: String| {
             let found = none_if_unreadable(self.client.get(&self.layout.worker(&name)).await)?;
@@ -59,6 +62,36 @@ impl LeaderLoop<'_> {
             scan.windows = self.read_windows().await?;
         }
         Ok(scan)
+    }
+
+    /// Passes a page of listed tasks to the scheduler. Returns `true` if the connection was lost.
+    pub(super) fn handle_page(
+        &self,
+        scheduler: &mut Scheduler,
+        request: &PageRequest,
+        outcome: Result<Option<HeadPage>, Error>,
+    ) -> Result<bool, TermEnd> {
+        let (page, disconnected) = self.classify_outcome(outcome, &self.layout.tasks())?;
+        let Some(mut page) = page.flatten() else {
+            scheduler.backlog.stop_reading_pages();
+            return Ok(disconnected);
+        };
+        let covered = scheduler.backlog.finish_page(request, |task| page.covers(task.as_str()));
+        for (task, generation) in covered {
+            let Some(child) = page.children.remove(task.as_str()) else {
+                scheduler.on_task_read(&task, generation, None);
+                continue;
+            };
+            let decode = |(data, stat)| decode_ready(self.client, &task, generation, &data, &stat);
+            // An ordinary read deals with a record that is hidden or invalid.
+            let Some(Ok(mut ready)) = child.map(decode) else {
+                scheduler.backlog.read_singly(&task);
+                continue;
+            };
+            prepare_for_assignment(self.client, &mut ready, self.max_attempts);
+            scheduler.on_task_read(&task, generation, Some(ready));
+        }
+        Ok(false)
     }
 
     /// Returns the number of reads that the scan keeps in flight.

@@ -1,6 +1,6 @@
 //! The scheduler's output, and the ways in which an assignment can fail.
 
-use crate::tasks::master::backlog::{Expired, Ready};
+use crate::tasks::master::backlog::{Expired, PageRequest, Ready};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::WindowWrite;
 use crate::tasks::master::step::Step;
@@ -12,6 +12,8 @@ use crate::tasks::record::TaskId;
 pub(crate) enum Action {
     /// Reads waiting tasks, each of which is given with its generation.
     Fetch(Vec<(TaskId, u64)>),
+    /// Reads the headers of listed tasks.
+    FetchPage(PageRequest),
     Assign {
         worker: String,
         ready: Ready,

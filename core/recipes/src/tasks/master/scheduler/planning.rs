@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Action, READY_BYTES, Scheduler};
 use crate::tasks::master::assignment_request::Choice;
-use crate::tasks::master::backlog::LaneId;
+use crate::tasks::master::backlog::{Backlog, LaneId, Order};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
@@ -33,12 +33,46 @@ enum Match {
     Waiting,
 }
 
+/// A position in a lane, with the order of its task.
+type Visit = (Order, LaneId, usize);
+
+/// The positions that a pass has yet to visit.
+#[derive(Default)]
+struct Visits {
+    fair: BinaryHeap<Reverse<Visit>>,
+    /// The lanes without fairness keys. Their common turn changes, so it is not part of the order.
+    plain: BinaryHeap<Reverse<Visit>>,
+}
+
+impl Visits {
+    fn push(&mut self, order: Order, lane: LaneId, position: usize) {
+        match lane.is_fair {
+            true => self.fair.push(Reverse((order, lane, position))),
+            false => self.plain.push(Reverse((order.in_turn(0), lane, position))),
+        }
+    }
+
+    fn pop(&mut self, backlog: &Backlog) -> Option<Visit> {
+        let plain = self.plain.peek().map(|it| it.0.0.in_turn(backlog.shared_turn()));
+        match self.fair.peek().is_some_and(|fair| plain.is_none_or(|plain| fair.0.0 < plain)) {
+            true => self.fair.pop().map(|visit| visit.0),
+            false => self.plain.pop().map(|visit| visit.0),
+        }
+    }
+}
+
+/// Returns `true` if one of the `groups` that can run `lane` is `free`. An isolated attempt
+/// reserves a worker even if none has room.
+fn may_start(lane: &LaneId, groups: &[usize], free: &[usize]) -> bool {
+    lane.is_isolated() || groups.iter().any(|group| free.binary_search(group).is_ok())
+}
+
 impl Scheduler {
     /// Assigns ready tasks to eligible workers in backlog order, and prefetches further tasks.
     /// Without a strategy, it asks the application to choose each worker.
     pub(crate) fn plan(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
         if std::mem::take(&mut self.has_service_changed) {
-            self.backlog.serve(&self.workers.abilities(), &self.functions.held());
+            self.backlog.serve(&self.workers.regroup(), &self.functions.held());
             out.extend(self.functions.begin_read().then_some(Action::ReadControls));
         }
         let is_assigned = |task: &TaskId| self.owners.current(task).is_some();
@@ -68,6 +102,7 @@ impl Scheduler {
         out.extend(reads.map(|(worker, tasks)| Action::ReadStarts { worker, tasks }));
         self.graph.pins().set_marks(marks);
         // Every waiting task must be read, because any of them could have the highest priority.
+        out.extend(self.backlog.next_page().map(Action::FetchPage));
         let fetches = self.backlog.next_reads(READY_BYTES);
         out.extend((!fetches.is_empty()).then_some(Action::Fetch(fetches)));
     }
@@ -83,22 +118,22 @@ impl Scheduler {
     /// lane, that lane is skipped and the other lanes continue.
     fn assign_ready(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
         self.workers.awaits_slot = false;
-        // An isolated attempt reserves a worker even if no worker has room.
-        let mut has_capacity = self.workers.has_capacity();
-        if has_capacity {
+        let mut free = self.workers.groups_with_room();
+        if !free.is_empty() {
             self.backlog.promote(self.now);
         }
-        let fronts = self.backlog.fronts().filter(|(_, lane)| has_capacity || lane.is_isolated());
-        let mut visits: BinaryHeap<_> =
-            fronts.map(|(rank, lane)| Reverse((*rank, lane.clone(), 0))).collect();
+        let fronts = self.backlog.fronts(|lane, groups| may_start(lane, groups, &free));
+        let mut visits = Visits::default();
+        fronts.for_each(|(order, lane)| visits.push(order, lane.clone(), 0));
         let (mut assigned, mut fetching) = (0, BTreeSet::new());
         while assigned < MAX_ASSIGNMENTS_PER_PASS
-            && let Some(Reverse((rank, lane, mut position))) = visits.pop()
+            && let Some((order, lane, mut position)) = visits.pop(&self.backlog)
         {
+            if !may_start(&lane, self.backlog.groups(&lane), &free) {
+                continue;
+            }
             // An entry is outdated if a promotion or a limit has changed the front of its lane.
-            if !(has_capacity || lane.is_isolated())
-                || self.backlog.rank(&lane, position) != Some(&rank)
-            {
+            if self.backlog.rank(&lane, position) != Some(&order.rank) {
                 continue;
             }
             if !self.functions.has_room(lane.needs.function(), &self.limiter) {
@@ -106,7 +141,7 @@ impl Scheduler {
                 continue;
             }
             // While a task's payload is fetched, later tasks must not use up the room of its key.
-            if let Some(key) = self.backlog.limit_key(&rank)
+            if let Some(key) = self.backlog.limit_key(&order.rank)
                 && (fetching.contains(key)
                     || self.backlog.candidate(&lane, position, self.now).is_none())
             {
@@ -119,8 +154,8 @@ impl Scheduler {
                     self.assign(&lane, position, worker, out);
                     assigned += 1;
                     changed = self.apply_limits();
-                    has_capacity = self.workers.has_capacity();
-                    if has_capacity {
+                    free = self.workers.groups_with_room();
+                    if !free.is_empty() {
                         changed.extend(self.backlog.promote(self.now));
                     }
                 }
@@ -143,8 +178,9 @@ impl Scheduler {
             }
             let resumed = (!changed.contains(&lane)).then_some((lane, position));
             for (lane, position) in changed.into_iter().map(|lane| (lane, 0)).chain(resumed) {
-                let rank = self.backlog.rank(&lane, position).cloned();
-                visits.extend(rank.map(|rank| Reverse((rank, lane, position))));
+                if let Some(order) = self.backlog.order(&lane, position) {
+                    visits.push(order, lane, position);
+                }
             }
         }
     }
@@ -166,7 +202,8 @@ impl Scheduler {
         {
             return Match::Overlapping;
         }
-        let Eligible { free, may_change } = self.workers.eligible(lane, ready, waited, self.now);
+        let Eligible { free, may_change } =
+            self.workers.eligible((lane, self.backlog.groups(lane)), ready, waited, self.now);
         if free.is_empty() {
             return if may_change { Match::Deferred } else { Match::Waiting };
         }

@@ -3,6 +3,7 @@
 mod attempts;
 mod backlog;
 mod dependents;
+mod fairness;
 mod functions;
 mod limits;
 mod old_zookeeper;
@@ -27,6 +28,7 @@ fn ready(n: u32, generation: u64) -> Ready {
         head: Box::new(TaskHead { attempt: 1, ..TaskHead::default() }),
         limit: None,
         payload: Bytes::from_static(b"p"),
+        omitted: 0,
         version: 0,
         due_time: None,
         due_in: Duration::ZERO,

@@ -1,17 +1,17 @@
 //! Lists the records of a queue through a client, and counts them by state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use pinfold_client::Error;
 
 use super::{MAX_IN_FLIGHT, StateReader};
 use crate::base::bulk::window;
-use crate::tasks::layout::listing::Listing;
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::model::state::{JobState, STATES, Standing};
 use crate::tasks::model::task::TaskState;
 use crate::tasks::operations::scan::Scan;
 
-/// The number of records under one parent znode after which counting stops.
+/// The number of records under one parent znode above which the counts are estimated.
 const SAMPLE_SIZE: usize = 10_000;
 
 /// The number of tasks in each state.
@@ -25,12 +25,14 @@ pub(crate) struct StateCounts {
 }
 
 impl StateReader {
-    /// Counts the tasks that have not finished. It reads about `max_bytes` of the waiting ones.
+    /// Counts the tasks that have not finished. On a server without pages of headers, it reads
+    /// about `max_bytes` of the waiting ones.
     pub(crate) async fn count_unfinished(&self, max_bytes: usize) -> Result<StateCounts, Error> {
         let states = STATES.iter().map(|(state, _)| (*state, 0)).collect();
         let mut counts = StateCounts { states, is_estimate: false, due_since_ms: None };
         self.count(TaskState::Waiting, max_bytes, &mut counts).await?;
-        let mut scan = Scan::new(&self.client, &self.layout, &[TaskState::Assigned]);
+        let mut scan =
+            Scan::new(&self.client, &self.layout, &[TaskState::Assigned]).without_payloads();
         while let Some(page) = scan.next_page().await? {
             for batch in page.chunks(window(&self.client, MAX_IN_FLIGHT)) {
                 for (_, standing) in self.classify(scan.read_tasks(batch).await?).await? {
@@ -42,50 +44,55 @@ impl StateReader {
         Ok(counts)
     }
 
-    /// Adds the tasks in `place` to `counts`. A sample is taken from both ends, because old and new
-    /// tasks tend to be in different states.
+    /// Adds the tasks in `place` to `counts`. If there are too many, each page of their listing is
+    /// estimated from its first ones, because neighbouring tasks tend to be in the same state.
     pub(crate) async fn count(
         &self,
         place: TaskState,
         max_bytes: usize,
         counts: &mut StateCounts,
     ) -> Result<(), Error> {
-        let page_len = window(&self.client, MAX_IN_FLIGHT) as u16;
-        let mut near = Listing::ascending(place.parent(&self.layout), page_len);
-        let mut far = Listing::descending(place.parent(&self.layout), page_len);
-        let (mut seen, mut sample, mut bytes) = (BTreeSet::new(), BTreeMap::<_, u64>::new(), 0);
-        let (mut reader, mut total) = (Scan::new(&self.client, &self.layout, &[place]), None);
-        while let Some(page) = near.next_ids(&self.client).await? {
-            let unseen = page.into_iter().filter(|id| seen.insert(id.sequence()));
-            let batch: Vec<_> = unseen.map(|id| (id, (place, String::new()))).collect();
-            if batch.is_empty() {
-                break;
-            }
-            for (found, standing) in self.classify(reader.read_tasks(&batch).await?).await? {
-                bytes += usize::try_from(found.stat.data_length).unwrap_or(0);
-                if let Standing::Due { since_ms } = standing {
-                    counts.due_since_ms =
-                        Some(counts.due_since_ms.unwrap_or(i64::MAX).min(since_ms));
+        let mut listing = Listing::ascending(place.parent(&self.layout), FULL_PAGE);
+        let mut reader = Scan::new(&self.client, &self.layout, &[place]).without_payloads();
+        let (batch_len, mut bytes_left) = (window(&self.client, 2 * MAX_IN_FLIGHT), 0);
+        while let Some(page) = listing.next_ids(&self.client).await? {
+            let stored = (listing.stat().num_children.unsigned_abs() as usize).max(page.len());
+            let share = |total: usize| (total * page.len()).div_ceil(stored);
+            let sampled = page.iter().take(share(SAMPLE_SIZE));
+            let sampled: Vec<_> = sampled.map(|id| (id.clone(), (place, String::new()))).collect();
+            let (mut unread, mut sample) = (&sampled[..], BTreeMap::<_, u64>::new());
+            bytes_left += share(max_bytes);
+            while !unread.is_empty() && bytes_left > 0 {
+                let batch = unread.split_off(..batch_len.min(unread.len())).unwrap_or_default();
+                for (found, standing) in self.classify(reader.read_tasks(batch).await?).await? {
+                    if reader.reads_payloads() {
+                        bytes_left = bytes_left.saturating_sub(found.stat.data_length as usize);
+                    }
+                    if let Standing::Due { since_ms } = standing {
+                        counts.due_since_ms =
+                            Some(counts.due_since_ms.unwrap_or(i64::MAX).min(since_ms));
+                    }
+                    *sample.entry(standing.state()).or_default() += 1;
                 }
-                *sample.entry(standing.state()).or_default() += 1;
             }
-            let stored = u64::try_from(near.stat().num_children).unwrap_or(0);
-            let is_enough = seen.len() >= SAMPLE_SIZE || bytes >= max_bytes;
-            if is_enough && stored > seen.len() as u64 {
-                total = Some(stored);
-                break;
-            }
-            std::mem::swap(&mut near, &mut far);
+            let is_sample = sampled.len() - unread.len() < page.len();
+            counts.add(sample, is_sample.then_some(page.len() as u64));
         }
-        counts.is_estimate |= total.is_some();
+        Ok(())
+    }
+}
+
+impl StateCounts {
+    /// Adds the counts of a sample, scaled to `total` if that is given.
+    fn add(&mut self, sample: BTreeMap<JobState, u64>, total: Option<u64>) {
+        self.is_estimate |= total.is_some();
         let (sampled, mut cumulative, mut assigned) = (sample.values().sum::<u64>(), 0, 0);
         for (state, count) in sample {
             // Scaling the running sum keeps the total exact.
             cumulative += count;
             let scaled = cumulative * total.unwrap_or(sampled) / sampled;
-            *counts.states.entry(state).or_default() += scaled - assigned;
+            *self.states.entry(state).or_default() += scaled - assigned;
             assigned = scaled;
         }
-        Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Finds the jobs of a selection by reading the records that can belong to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::iter::from_fn;
 
 use pinfold_client::Error;
 
@@ -12,8 +13,11 @@ use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::state::{JobState, Standing};
 use crate::tasks::model::task::FoundTask;
 use crate::tasks::operations::clock::ensure_server_time;
-use crate::tasks::operations::scan::{MAX_IN_FLIGHT, Place, Scan};
+use crate::tasks::operations::scan::Scan;
 use crate::tasks::record::TaskId;
+
+/// The maximum number of jobs whose states are found out together.
+const MAX_CLASSIFIED: usize = 256;
 
 /// The function and the state of each selected job.
 type Selected = BTreeMap<TaskId, (String, JobState)>;
@@ -34,13 +38,14 @@ impl StateReader {
     /// writes. Fails if the scan is incomplete.
     pub(crate) async fn select(&self, selection: &JobSelection) -> Result<Selected, Error> {
         self.sync().await?;
-        let (mut scan, mut selected) = (self.scan(selection), Selected::new());
+        let (mut scan, mut selected) = (self.scan(selection).without_payloads(), Selected::new());
         while let Some(page) = scan.next_page().await? {
             if selection.depends_on_time() {
                 ensure_server_time(&self.client, &self.layout).await;
             }
-            for batch in page.chunks(window(&self.client, MAX_IN_FLIGHT)) {
-                for (job, standing) in self.read_selected(&mut scan, batch, selection).await? {
+            let mut jobs = VecDeque::from(scan.read_tasks(&page).await?);
+            while !jobs.is_empty() {
+                for (job, standing) in self.take_selected(&mut jobs, selection).await? {
                     let name = job.function().to_owned();
                     selected.insert(job.id, (name, standing.state()));
                 }
@@ -49,16 +54,15 @@ impl StateReader {
         scan.finish().map(|()| selected)
     }
 
-    /// Reads the jobs that `scan` has listed, and returns those that are selected.
-    pub(crate) async fn read_selected(
+    /// Removes the next few of `jobs`, and returns those of them that are selected.
+    pub(crate) async fn take_selected(
         &self,
-        scan: &mut Scan<'_>,
-        listed: &[(TaskId, Place)],
+        jobs: &mut VecDeque<FoundTask>,
         selection: &JobSelection,
     ) -> Result<Vec<(FoundTask, Standing)>, Error> {
-        let mut jobs = scan.read_tasks(listed).await?;
-        jobs.retain(|job| selection.has_record(job));
-        let mut jobs = self.classify(jobs).await?;
+        let batch = from_fn(|| jobs.pop_front()).filter(|job| selection.has_record(job));
+        let batch = batch.take(window(&self.client, MAX_CLASSIFIED)).collect();
+        let mut jobs = self.classify(batch).await?;
         jobs.retain(|(job, standing)| selection.has_state(job, standing.state()));
         Ok(jobs)
     }

@@ -1,0 +1,56 @@
+//! Pinfold's extension of `getChildren2` that reads the start of many children's data at once.
+//!
+//! The request is an empty [`ChildRange`] followed by [`HeadRange`]. The response has no names, and
+//! is followed by a page: a list of [`Head`] values, and whether the range has further children. A
+//! server that does not know the extension sends no page.
+
+use serde::{Deserialize, Serialize};
+
+use crate::jute::from_bytes_prefix;
+use crate::records::ChildRange;
+use crate::stat::Stat;
+
+/// The size at which a page ends, in bytes. Only its first child can make it larger.
+pub const HEAD_PAGE_BYTES: usize = 256 << 10;
+
+/// The name of a child, the start of its data and its stat. The data is `None`, and the stat is
+/// empty, if the child's ACL does not let the client read it.
+pub type Head<'a, Name = &'a str> = (Name, Option<&'a [u8]>, Stat);
+
+/// The children that a page is taken from, in the order of their names.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeadRange {
+    tag: i32,
+    /// The first name in the range.
+    pub first: String,
+    /// The last name in the range.
+    pub last: String,
+    /// The size up to which a child's data is returned whole. Of other data, only the first line
+    /// is.
+    pub whole_bytes: i32,
+}
+
+impl HeadRange {
+    const TAG: i32 = i32::from_be_bytes(*b"head");
+
+    /// Returns the range from `first` to `last`.
+    pub fn new(first: &str, last: &str, whole_bytes: u16) -> HeadRange {
+        let (first, last) = (first.to_owned(), last.to_owned());
+        HeadRange { tag: HeadRange::TAG, first, last, whole_bytes: whole_bytes.into() }
+    }
+
+    /// Decodes the bytes after a request for children. Returns `None` if they have no such range.
+    pub fn decode(rest: &[u8]) -> Option<HeadRange> {
+        ChildRange::decode(rest)?;
+        let ((_, range), _) = from_bytes_prefix::<(ChildRange, HeadRange)>(rest).ok()?;
+        (range.tag == HeadRange::TAG).then_some(range)
+    }
+
+    /// Returns the part of a child's data that a page contains.
+    pub fn head_of<'a>(&self, data: &'a [u8]) -> &'a [u8] {
+        match usize::try_from(self.whole_bytes).is_ok_and(|whole| data.len() <= whole) {
+            true => data,
+            false => data.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default(),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Reads the tasks that a master has found in a listing, beside those that arrive meanwhile.
+//!
+//! It asks for pages of headers, one at a time, so the payloads of tasks that cannot run soon are
+//! not transferred. On a server without such pages, the listed tasks share the ordinary reads.
+
+use super::{Backlog, Slot, Source};
+use crate::base::packed_map::PackedMap;
+use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::CompactId;
+
+/// The size up to which a page includes payloads while the cache is filling, in bytes.
+const WHOLE_RECORD_BYTES: u16 = 4_096;
+
+/// The listed tasks that have not been read.
+#[derive(Debug, Default)]
+pub(super) struct Listed {
+    pub(super) tasks: PackedMap<CompactId>,
+    pub(super) lacks_pages: bool,
+    is_page_in_flight: bool,
+    /// The size of the cache when the last page was requested.
+    cached_before: Option<usize>,
+}
+
+/// A request for the headers of the tasks from `first` to `last`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PageRequest {
+    pub(crate) first: TaskId,
+    pub(crate) last: TaskId,
+    /// The size up to which a record is wanted with its payload.
+    pub(crate) whole_bytes: u16,
+    /// The latest generation at the time of the request.
+    generation: u32,
+}
+
+impl Backlog {
+    /// Keeps listed tasks apart from the others. The owner must then call [`Backlog::next_page`].
+    pub(crate) fn read_listings_in_pages(&mut self) {
+        self.listed = Some(Listed::default());
+    }
+
+    /// Returns the page to read next, and marks it as in flight.
+    pub(crate) fn next_page(&mut self) -> Option<PageRequest> {
+        let listed = self.listed.as_mut().filter(|it| !it.lacks_pages && !it.is_page_in_flight)?;
+        let (first, last) = (listed.tasks.first_key()?.expand(), listed.tasks.last()?.0.expand());
+        listed.is_page_in_flight = true;
+        let is_filling = listed.cached_before.replace(self.bytes).is_none_or(|it| it < self.bytes);
+        let wants_payloads = is_filling && self.bytes < self.budget;
+        let whole_bytes = if wants_payloads { WHOLE_RECORD_BYTES } else { 0 };
+        Some(PageRequest { first, last, whole_bytes, generation: self.generation })
+    }
+
+    /// Ends the read of a page, and returns the tasks that it `covers`. The caller must pass each
+    /// to [`Backlog::on_task_read`] or [`Backlog::read_singly`].
+    pub(crate) fn finish_page(
+        &mut self,
+        request: &PageRequest,
+        covers: impl Fn(&TaskId) -> bool,
+    ) -> Vec<(TaskId, u64)> {
+        let Some(listed) = &mut self.listed else { return Vec::new() };
+        listed.is_page_in_flight = false;
+        let tasks = listed.tasks.keys().map(|task| (task.expand(), self.slots.get(task)));
+        let covered = tasks.take_while(|(task, _)| *task <= request.last && covers(task));
+        let covered = covered.filter_map(|(task, slot)| Some((task, slot?.generation())));
+        covered.filter(|(_, generation)| *generation <= request.generation.into()).collect()
+    }
+
+    /// Ends the read of a page that the server has not provided.
+    pub(crate) fn stop_reading_pages(&mut self) {
+        self.listed.iter_mut().for_each(|listed| listed.lacks_pages = true);
+    }
+
+    /// Leaves a listed task to an ordinary read.
+    pub(crate) fn read_singly(&mut self, task: &TaskId) {
+        if let Some((task, listed)) = CompactId::of(task).zip(self.listed.as_mut())
+            && listed.tasks.remove(task).is_some()
+        {
+            self.unread.add(task);
+        }
+    }
+
+    /// Returns `true` if `task` has arrived before the listed tasks have all been read.
+    pub(super) fn overtakes_listing(&self, task: CompactId) -> bool {
+        matches!(self.slots.get(task), Some(Slot::Unread { source: Source::Event(_), .. }))
+            && self.listed.as_ref().and_then(|it| it.tasks.first_key()).is_some_and(|it| it < task)
+    }
+
+    /// Removes the next task for an ordinary read. Listed and other tasks take turns.
+    pub(super) fn pop_unread(&mut self) -> Option<CompactId> {
+        let mut nothing = PackedMap::default();
+        let listed = self.listed.as_mut().filter(|listed| listed.lacks_pages);
+        let mut queues = [&mut self.unread, listed.map_or(&mut nothing, |it| &mut it.tasks)];
+        queues.rotate_left(self.reading.len() % 2);
+        queues.into_iter().find_map(|queue| Some(queue.pop_first()?.0))
+    }
+}

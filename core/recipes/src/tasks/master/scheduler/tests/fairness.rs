@@ -1,0 +1,86 @@
+//! Tests of the turns that fairness keys take.
+
+use std::sync::Arc;
+
+use super::*;
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::needs::Needs;
+
+/// A scheduler whose only worker runs the functions `f` and `g`, and the key of each of its tasks.
+struct Shop {
+    scheduler: Scheduler,
+    keys: Vec<char>,
+    limit: Option<Arc<KeyLimit>>,
+}
+
+impl Shop {
+    fn new(capacity: u32) -> Shop {
+        let mut scheduler = scheduler(&[("w", capacity)], 0);
+        let abilities = vec!["f()".to_owned(), "g()".to_owned()];
+        let head = WorkerHead { capacity, abilities, ..WorkerHead::default() };
+        scheduler.on_worker_read("w", Some(head), &mut Vec::new());
+        Shop { scheduler, keys: Vec::new(), limit: None }
+    }
+
+    /// Submits one task for each of `keys`, in which `-` stands for none.
+    fn submit(&mut self, function: &str, keys: &str) {
+        self.scheduler.is_paused = true;
+        for key in keys.chars() {
+            self.scheduler.submit(self.keys.len() as u32, |ready| {
+                ready.head.options.needs = Needs::new(function, &[]);
+                ready.head.options.fair = key.to_string().replace('-', "");
+                ready.head.options.limit.clone_from(&self.limit);
+                ready.limit.clone_from(&self.limit);
+            });
+            self.keys.push(key);
+        }
+        self.scheduler.is_paused = false;
+    }
+
+    /// Runs at least `count` tasks, and returns their keys in the order of their assignments.
+    fn run(&mut self, count: usize) -> String {
+        let (mut keys, out) = (String::new(), &mut Vec::new());
+        while keys.len() < count {
+            let assignments = self.scheduler.assignments();
+            assert!(!assignments.is_empty(), "a slot stays idle after {keys}");
+            for (number, worker, ready) in assignments {
+                let task = ready.task.clone();
+                self.scheduler.on_assign_reply(&worker, ready, None, out);
+                let assignment = QueueNode::Assignment(worker, task.clone());
+                self.scheduler.on_event(QueueNode::Result(task), EventKind::Created, out);
+                self.scheduler.on_event(assignment, EventKind::Deleted, out);
+                keys.push(self.keys[number as usize]);
+            }
+        }
+        keys
+    }
+}
+
+#[test]
+fn keys_take_turns_with_each_other_and_with_the_tasks_without_one() {
+    for capacity in [1, 9] {
+        let mut shop = Shop::new(capacity);
+        shop.submit("f", "---aaaabb");
+        assert_eq!(shop.run(9), "-ab-ab-aa", "with {capacity} slots");
+    }
+}
+
+#[test]
+fn keys_take_turns_across_functions() {
+    let mut shop = Shop::new(1);
+    shop.submit("f", "aaabbb");
+    shop.submit("g", "ccc");
+    assert_eq!(shop.run(9), "abcabcabc");
+}
+
+#[test]
+fn new_key_waits_for_one_round_and_gets_no_credit_for_the_past() {
+    let limit = KeyLimit { key: "api".to_owned(), max_running: 1, ..KeyLimit::default() };
+    for (capacity, limit) in [(1, None), (9, Some(Arc::new(limit)))] {
+        let mut shop = Shop { limit, ..Shop::new(capacity) };
+        shop.submit("f", "aaaaaaaa");
+        assert_eq!(shop.run(4), "aaaa");
+        shop.submit("f", "bbb");
+        assert_eq!(shop.run(7), "bababaa");
+    }
+}
