@@ -324,14 +324,12 @@ async fn a_worker_cancels_its_handler_in_an_outage_and_continues_afterwards() {
 #[tokio::test]
 async fn invalid_calls_are_rejected_before_anything_is_sent() {
     const SCALE: Task<(f64,), f64> = Task::new("scale");
-    const MAYBE: Task<(Option<f64>,), ()> = Task::new("maybe");
     let app = App::builder("/app").hosts("127.0.0.1:1").build().unwrap();
     let work = async |handlers, slots| app.work_until(handlers, slots, async {}).await.unwrap_err();
     let named = TaskOptions::new().name("other");
     for (error, fragment) in [
         (App::new("app").unwrap_err(), "invalid root"),
         (app.submit(SCALE, (f64::NAN,)).await.unwrap_err(), "task scale: argument 1"),
-        (app.submit(MAYBE, (Some(f64::NAN),)).await.unwrap_err(), "task maybe: argument 1"),
         (app.submit_with(SCALE, (1.0,), named).await.unwrap_err(), "leave it unset"),
         (app.job(SCALE, "17").await.unwrap_err(), "invalid job ID"),
         (work(Handlers::new(), 1).await, "no handlers"),

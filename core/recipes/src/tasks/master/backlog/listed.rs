@@ -3,6 +3,7 @@
 //! It asks for pages of headers, one at a time, so the payloads of tasks that cannot run soon are
 //! not transferred. On a server without such pages, the listed tasks share the ordinary reads.
 
+use super::lanes::Lane;
 use super::{Backlog, Slot, Source};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::record::TaskId;
@@ -76,6 +77,15 @@ impl Backlog {
         {
             self.unread.add(task);
         }
+    }
+
+    /// Returns `true` if pages have left out payloads that are needed next. Until they are read, the
+    /// tasks of other lanes would overtake theirs.
+    pub(crate) fn awaits_payloads(&self) -> bool {
+        let lacks_first = |lane: &Lane| lane.leading().next().is_none();
+        self.listed.as_ref().is_some_and(|listed| !listed.lacks_pages)
+            && (self.lanes.served.values().any(lacks_first)
+                || self.reading.keys().any(|(task, _)| self.metadata(*task).is_some()))
     }
 
     /// Returns `true` if `task` has arrived before the listed tasks have all been read.

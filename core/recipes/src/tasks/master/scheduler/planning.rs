@@ -14,7 +14,7 @@ use crate::tasks::model::placement::RECONSIDER_INTERVAL;
 use crate::tasks::record::{TaskId, WorkerHead};
 
 /// The longest time for which the scheduler assigns nothing because it is still reading the
-/// priorities of the waiting tasks.
+/// priorities of the waiting tasks, or the payloads of the first ones.
 pub(super) const MAX_RANKING_DELAY: Duration = Duration::from_secs(5);
 
 /// The maximum number of assignments in one pass, which keeps the master from occupying its thread
@@ -86,9 +86,10 @@ impl Scheduler {
         if !self.is_paused && !self.workers.states.is_empty() {
             let (known, deadline) =
                 *self.ranking.get_or_insert((marks, self.now + MAX_RANKING_DELAY));
-            if self.now < deadline && !marks.has_read(known) {
+            if self.now < deadline && (!marks.has_read(known) || self.backlog.awaits_payloads()) {
                 self.replan_at = Some(deadline);
             } else if self.rejections.has_elapsed(self.now) {
+                self.ranking = Some((known, self.now));
                 self.assign_ready(strategy, out);
                 if self.workers.finish_rounds() {
                     self.assign_ready(strategy, out);

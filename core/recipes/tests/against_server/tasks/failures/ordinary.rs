@@ -66,11 +66,12 @@ async fn unrecorded_run_uses_no_attempt_but_the_next_one_does() {
 }
 
 #[tokio::test]
-async fn only_attempt_and_task_with_a_key_wait_for_their_start_record() {
+async fn only_attempt_and_debounced_task_wait_for_their_start_record() {
     let scene = Scene::start().await;
-    for (id, options) in
-        [("a", TaskOptions::new().max_attempts(1)), ("b", TaskOptions::new().key("k"))]
-    {
+    for (id, options) in [
+        ("a", TaskOptions::new().max_attempts(1)),
+        ("b", TaskOptions::new().key("k").replace(true)),
+    ] {
         let worker = start_worker(&scene.client, &scene.root, id, 1).await;
         scene.assign(id, options).await;
         let task = next_assignment(&worker).await;
