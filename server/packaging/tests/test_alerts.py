@@ -84,7 +84,7 @@ def check_names(containers: Containers, leader: str) -> None:
     exported = {*re.findall(r"# TYPE (pinfold_\w+)", text)}
     exported.add("pinfold_certificate_expiry_timestamp_seconds")
     # This App has no outbox. The tests of the outbox read these metrics.
-    outbox = ("up", "rows", "failed_rows", "oldest_age_seconds")
+    outbox = ("up", "rows", "failed_rows", "oldest_age_seconds", "receipts_age_seconds")
     exported.update(f"pinfold_outbox_{name}" for name in outbox)
     assert exported == {*re.findall(r"pinfold_\w+", read(ROOT / "docs/reference/metrics.md"))}
     series = re.findall(r"^pinfold_\w+", text, re.MULTILINE)
