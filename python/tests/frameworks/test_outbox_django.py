@@ -13,7 +13,7 @@ import pytest
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
-from django.db import connection, connections, transaction
+from django.db import DatabaseError, connection, connections, transaction
 from django.tasks import TaskResultStatus, default_task_backend
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
@@ -166,6 +166,37 @@ def test_row_goes_to_the_database_with_the_transaction(
     for result in (unlisted, manual):
         with pytest.raises(TaskResultDoesNotExist):
             result.refresh()
+
+
+@pytest.mark.parametrize("alias", ["default"], indirect=True)
+def test_failed_insert_into_the_last_transaction_raises(alias: str, configure: Configure) -> None:
+    configure([alias])
+    with pytest.raises(DatabaseError, match="read-only"), transaction.atomic():
+        connection.cursor().execute("SET TRANSACTION READ ONLY")
+        with transaction.atomic("other"):
+            tasks.echo.enqueue("refused")
+
+
+@pytest.mark.parametrize("alias", ["default"], indirect=True)
+def test_failed_callback_does_not_discard_the_row(alias: str, configure: Configure) -> None:
+    app = configure([alias])
+    with transaction.atomic(), pytest.raises(ZeroDivisionError), transaction.atomic("other"):
+        transaction.on_commit(lambda: 1 / 0, "other")
+        tasks.echo.enqueue("committed")
+    assert count_rows("default", app) == 1
+
+
+@pytest.mark.parametrize("alias", ["default"], indirect=True)
+def test_idle_database_without_autocommit_delays_no_row(
+    alias: str, configure: Configure, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    app = configure([alias])
+    monkeypatch.setitem(connections["other"].settings_dict, "AUTOCOMMIT", False)
+    transaction.set_autocommit(False, "other")
+    with transaction.atomic():
+        tasks.echo.enqueue("committed")
+    transaction.set_autocommit(True, "other")
+    assert count_rows("default", app) == 1
 
 
 @pytest.mark.parametrize("alias", ["default"], indirect=True)

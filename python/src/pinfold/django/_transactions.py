@@ -95,13 +95,17 @@ def submit_through_outbox(
 
 
 def after_commit(task: str, store: Callable[[], object]) -> None:
-    """Calls ``store`` once every ``atomic`` block that this thread has open has committed."""
-    atomic = [each for each in connections.all(initialized_only=True) if each.in_atomic_block]
-    if not atomic:
+    """Calls ``store`` once every ``atomic`` block that this thread has open has committed.
+
+    With an outbox, it also waits for manual transactions, as a row in the outbox would.
+    """
+    opened = connections.all(initialized_only=True)
+    atomic = [each for each in opened if each.in_atomic_block]
+    real = list(filter(_is_in_transaction, opened if outbox_aliases() else atomic))
+    if not real and not atomic:
         store()
         return
     # `TestCase` opens a transaction on each database, but a test captures the callbacks of one.
-    real = [each for each in atomic if not _is_only_in_test_case(each)]
     _Pending(task, store, len(real) or 1).wait_for(real or atomic)
 
 
@@ -126,6 +130,9 @@ class _Pending:
                 # Django has no callbacks for a manual transaction, but its rollback drops this one.
                 connection.commit_on_exit = False
                 connection.run_on_commit.append((set(), self, False))
+            if self._hosts:
+                # Django discards the callbacks that follow one that raises.
+                connection.run_on_commit.sort(key=lambda each: not isinstance(each[1], _Pending))
             if not connection.commit_on_exit and "commit" not in vars(connection):
                 vars(connection)["commit"] = partial(_commit_manually, connection)
 
@@ -138,7 +145,8 @@ class _Pending:
         try:
             self._store(*last)
         except Exception:
-            if self._raises:
+            # A failed statement may have aborted the last transaction, whose owner must learn that.
+            if self._raises or last:
                 raise
             # Django would discard the transaction's remaining callbacks.
             logger.exception("cannot submit task %s after its transaction committed", self._task)
@@ -147,7 +155,19 @@ class _Pending:
 def _is_in_transaction(connection: Any) -> bool:
     if connection.in_atomic_block:
         return not _is_only_in_test_case(connection)
-    return connection.connection is not None and not connection.get_autocommit()
+    if connection.connection is None or connection.get_autocommit():
+        return False
+    # A database that is configured without autocommit is idle between two transactions.
+    return connection.settings_dict["AUTOCOMMIT"] or not _is_idle(connection.connection)
+
+
+def _is_idle(driver: Any) -> bool:
+    """Returns whether sqlite3, psycopg or PyMySQL reports that no transaction has begun."""
+    if hasattr(driver, "in_transaction"):
+        return not driver.in_transaction
+    if (status := getattr(getattr(driver, "info", None), "transaction_status", None)) is not None:
+        return bool(status == 0)
+    return not getattr(driver, "server_status", 1) & 1
 
 
 def _is_only_in_test_case(connection: Any) -> bool:

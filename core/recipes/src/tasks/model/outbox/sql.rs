@@ -263,11 +263,14 @@ impl OutboxTable {
     pub fn prelude(&self, limit_ms: u64) -> Vec<String> {
         let seconds = limit_ms.div_ceil(1_000);
         match self.dialect {
-            // A plan that was cached for the empty table would read all rows for each one.
+            // A plan that was cached for the empty table would read all rows for each one. A relay
+            // that freezes before its commit would keep its row locks.
             Dialect::Postgresql => vec![
                 "SET TRANSACTION ISOLATION LEVEL READ COMMITTED".to_owned(),
                 format!(
-                    "SELECT set_config('statement_timeout', '{limit_ms}', true), CASE WHEN \
+                    "SELECT set_config('statement_timeout', '{limit_ms}', true), \
+                     set_config('idle_in_transaction_session_timeout', '{limit_ms}', true), \
+                     CASE WHEN \
                      current_setting('plan_cache_mode', true) IS NOT NULL THEN \
                      set_config('plan_cache_mode', 'force_custom_plan', true) END"
                 ),

@@ -87,13 +87,18 @@ impl Budget {
 
 impl Keeper<'_> {
     fn limit(&self) -> u64 {
-        let shortage = self.shortage.filter(|(_, at)| at.elapsed() < SHORTAGE_PERIOD);
-        shortage.map_or(self.max, |(limit, _)| limit)
+        self.lowered_limit().unwrap_or(self.max)
+    }
+
+    fn lowered_limit(&self) -> Option<u64> {
+        self.shortage.filter(|(_, at)| at.elapsed() < SHORTAGE_PERIOD).map(|(limit, _)| limit)
     }
 
     async fn trim(&mut self, is_short: bool) -> Result<(), Error> {
         let (client, layout) = self.queue.session();
         let count = count(&client, &layout).await?;
+        // A large row can be refused however few receipts are left, so it lowers the limit once.
+        let is_short = is_short && self.lowered_limit().is_none();
         if count > 0 && (is_short || !has_room(&client, &layout).await?) {
             self.shortage = Some((self.limit().min(count) / 2, Instant::now()));
         }
