@@ -247,6 +247,12 @@ def test_invalid_metadata_is_refused(app: pinfold.App, has_hook: bool) -> None:
         task.options(metadata={"user": 17}).submit_many([()])
 
 
+def test_a_submit_hook_can_convert_metadata_that_is_not_text(app: pinfold.App) -> None:
+    task = define(app, "def", list).options(metadata={"user": 17})
+    app.on_submit(lambda _, metadata: metadata.update(user=str(metadata["user"])))
+    assert task.submit().info().metadata == {"user": "17"}
+
+
 def test_instructions_work_inside_an_exception_group(app: pinfold.App) -> None:
     def body() -> None:
         attempt = pinfold.current_task().attempt

@@ -176,14 +176,8 @@ def _period(name: str, value: Duration) -> int | str:
 def _strings(name: str, value: object) -> dict[str, str]:
     if not isinstance(value, Mapping):
         raise TypeError(f"{name}: expected a dict of strings, not {type(value).__name__}")
-    # An `on_submit` hook may still replace an optional value.
-    entries = {key: it for key, it in value.items() if it is not None}
-    for key, it in entries.items():
-        for part, text in (("name", key), ("value of", it)):
-            if not isinstance(text, str):
-                kind = type(text).__name__
-                raise TypeError(f"{name}: the {part} {key!r} must be a str, not {kind}")
-    return entries
+    # An `on_submit` hook may still convert the other entries, so each submit checks them.
+    return {key: it for key, it in value.items() if isinstance(key, str) and isinstance(it, str)}
 
 
 def _flag(name: str, value: object) -> bool:

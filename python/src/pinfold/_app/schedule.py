@@ -85,6 +85,7 @@ def define_schedule(
     zone = zone_name(f"schedule {name}: zone", given.get("zone"))
     if isinstance(args, str | bytes | Mapping) or not isinstance(args, Iterable):
         raise TypeError(f"schedule {name}: args must be a tuple, not {args!r}")
+    task._check_metadata()
     call = task._prepare(tuple(args), kwargs, task._template.scheduled_functions())
     return {
         "name": name,

@@ -213,10 +213,16 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         """
         prepared = self._prepare(args, kwargs, self._functions)
         if not (hooks := self._app._hooks).on_submit:
+            self._check_metadata()
             return prepared
         metadata = hooks.metadata_of(self.name, self._options.get("metadata"), submission)
         check_metadata(metadata)
         return prepared._replace(metadata=metadata)
+
+    def _check_metadata(self) -> None:
+        """Rejects metadata that is not text, for a job that no ``on_submit`` hook sees."""
+        if given := self._options.get("metadata"):
+            check_metadata({name: value for name, value in given.items() if value is not None})
 
     def _check_origin(self, jobs: Iterable[Job[Any]]) -> None:
         """Rejects a job of another queue, whose ID would name an unrelated job in this one."""

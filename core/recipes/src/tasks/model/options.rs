@@ -256,6 +256,7 @@ impl TaskOptions {
         match option {
             "key" => Ok(self.key(key)),
             "limit_key" => Ok(self.limit_key(key)),
+            "fairness_key" => Ok(self.fairness_key(key)),
             _ => Err(invalid_argument(format!("{option} cannot be a function"))),
         }
     }
