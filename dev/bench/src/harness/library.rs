@@ -73,7 +73,9 @@ impl Library {
             Library::CTasks => "Pinfold, C, App",
             Library::PythonTasks => "Pinfold, Python, pinfold work",
             Library::BullMq => "BullMQ, Redis in memory",
-            Library::DurableBullMq | Library::BullMqFleet(_) | Library::BullMqFlow(_) => "BullMQ, Redis with fsync",
+            Library::DurableBullMq | Library::BullMqFleet(_) | Library::BullMqFlow(_) => {
+                "BullMQ, Redis with fsync"
+            }
             Library::River => "River, PostgreSQL with fsync",
             Library::GraphileWorker => "Graphile Worker, PostgreSQL with fsync",
             Library::Dramatiq => "Dramatiq, Redis in memory",

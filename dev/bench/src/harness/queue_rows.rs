@@ -160,8 +160,9 @@ impl Harness<'_> {
         let mut command = Command::new(program.get_program());
         command.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.args(program.get_args()).arg(store.address()?);
-        let database =
-            matches!(library, Library::NodeOutbox | Library::KeyedOutbox).then(|| self.start_postgres()).transpose()?;
+        let database = matches!(library, Library::NodeOutbox | Library::KeyedOutbox)
+            .then(|| self.start_postgres())
+            .transpose()?;
         if let Some(database) = &database {
             command.env("PGHOST", database.address()?);
         }

@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 80] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 82] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),

@@ -223,7 +223,7 @@ impl Dispatcher {
             // functions that have been paused meanwhile.
             return Ok(());
         }
-        if self.backlog.fronts(|_, _| true).next().is_some() {
+        if self.backlog.fronts().next().is_some() {
             self.layout.inherit_acl(&self.client).await?;
         }
         self.policy.begin_pass(&self.backlog, Instant::now());

@@ -130,7 +130,7 @@ impl ClaimPolicy {
     pub(crate) fn peers_to_read(&self, backlog: &Backlog, now: Instant) -> Vec<String> {
         let is_needed = !self.unread_peers.is_empty()
             && (self.local.values().any(|local| local.throttle.is_failing(now))
-                || backlog.fronts(|_, _| true).any(|(_, lane)| lane.is_retry()));
+                || backlog.fronts().any(|(_, lane)| lane.is_retry()));
         if is_needed { self.unread_peers.iter().cloned().collect() } else { Vec::new() }
     }
 
@@ -171,9 +171,7 @@ impl ClaimPolicy {
         while let Ok(claim) = self.ended.1.try_recv() {
             self.on_claim_ended(claim, now);
         }
-        if self.draining_since.is_some()
-            && backlog.fronts(|_, _| true).all(|(_, lane)| !lane.is_isolated())
-        {
+        if self.draining_since.is_some() && backlog.fronts().all(|(_, lane)| !lane.is_isolated()) {
             self.draining_since = None;
         }
     }

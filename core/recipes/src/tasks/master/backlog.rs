@@ -55,6 +55,8 @@ use crate::tasks::record::compact::{CompactId, Moment};
 pub(crate) const PROMOTION_INTERVAL: u32 = 16;
 /// The minimum time that a task must wait before it can be promoted.
 const MIN_WAIT_FOR_PROMOTION: Duration = Duration::from_secs(10);
+/// The pause after a search of all lanes has found no task to promote.
+const PROMOTION_SEARCH_DELAY: Duration = Duration::from_millis(100);
 /// The delay before a task is read again after the server has rejected a read.
 const REREAD_DELAY: Duration = Duration::from_secs(5);
 
@@ -104,6 +106,10 @@ pub(crate) struct Backlog {
     budget: usize,
     /// The number of tasks taken since the last promotion.
     since_promotion: u32,
+    /// The time before which the lanes are not searched for a task to promote.
+    next_promotion: Option<Moment>,
+    /// Whether a served lane may have an evicted task.
+    may_refill: bool,
 }
 
 impl Backlog {
@@ -136,6 +142,8 @@ impl Backlog {
             window,
             budget,
             since_promotion,
+            next_promotion: None,
+            may_refill: false,
         }
     }
 
@@ -143,6 +151,7 @@ impl Backlog {
     /// not `held`.
     pub(crate) fn serve(&mut self, abilities: &AbilitySets, held: &BTreeSet<String>) {
         self.bytes -= self.lanes.serve(abilities, held);
+        self.may_refill = true;
     }
 
     /// Returns `true` if a watch event reported this generation of the task and it has not been
@@ -267,6 +276,7 @@ impl Backlog {
             lane.ages.add((metadata.since, task));
         }
         lane.evicted.add(metadata.rank(task));
+        self.may_refill = true;
     }
 
     fn watch_start_deadline(&mut self, task: CompactId, metadata: &Metadata) {
@@ -369,19 +379,21 @@ impl Backlog {
         }
     }
 
-    /// Returns the lanes that a worker can run and that `is_wanted` selects, each with the order of
-    /// its first task. `is_wanted` also receives the groups of workers that can run the lane.
-    pub(crate) fn fronts(
-        &self,
-        is_wanted: impl Fn(&LaneId, &[usize]) -> bool,
-    ) -> impl Iterator<Item = (Order, &LaneId)> {
-        let lanes = self.lanes.served.iter().filter(move |(id, lane)| is_wanted(id, &lane.groups));
+    /// Returns the lanes that a worker can run, each with the order of its first task.
+    pub(crate) fn fronts(&self) -> impl Iterator<Item = (Order, &LaneId)> {
+        let lanes = self.lanes.served.iter();
         lanes.filter_map(|(id, lane)| Some((self.lanes.order(id, lane, *lane.first()?), id)))
+    }
+
+    /// Returns the fronts of the lanes that one of these groups of workers can run, and of those of
+    /// isolated attempts.
+    pub(crate) fn fronts_of(&self, groups: &[usize]) -> impl Iterator<Item = (Order, &LaneId)> {
+        self.lanes.of_groups(groups).into_iter().filter_map(|id| Some((self.order(id, 0)?, id)))
     }
 
     /// Returns the lanes that a worker can run, in the order of their first tasks.
     pub(crate) fn lanes_by_rank(&self) -> Vec<LaneId> {
-        let mut fronts: Vec<_> = self.fronts(|_, _| true).collect();
+        let mut fronts: Vec<_> = self.fronts().collect();
         fronts.sort_unstable();
         fronts.into_iter().map(|(_, id)| Arc::clone(id)).collect()
     }
@@ -389,11 +401,6 @@ impl Backlog {
     /// Returns the positions of the ability lists that can run a lane, in ascending order.
     pub(crate) fn groups(&self, id: &LaneId) -> &[usize] {
         self.lanes.served.get(id).map_or(&[], |lane| &lane.groups)
-    }
-
-    /// Returns the turn of the lanes without fairness keys.
-    pub(crate) fn shared_turn(&self) -> u64 {
-        self.lanes.shared_turn
     }
 
     /// Returns the order of the task at `position` in a lane among the tasks of all lanes.
@@ -441,10 +448,10 @@ impl Backlog {
         let eligible = lane.leading().take_while(|(rank, _)| id.is_retry() || rank.class == class);
         let rank = *eligible.take(skip.saturating_add(1)).last()?.0;
         let metadata = self.metadata(rank.task)?.clone();
+        self.lanes.on_taken(id, rank);
         let ready = self.leave_lane(rank.task, &metadata)?;
         self.gate.remove(rank.task, &metadata);
         self.turns.on_taken(&metadata);
-        self.lanes.on_taken(id, rank);
         self.since_promotion += 1;
         Some(ready)
     }
@@ -455,20 +462,22 @@ impl Backlog {
     /// This method skips any lane that already has a promoted task. Note that a promoted task still
     /// needs a free worker, and can keep waiting. Returns the lane of the promoted task.
     pub(crate) fn promote(&mut self, now: Instant) -> Option<LaneId> {
-        if self.since_promotion < PROMOTION_INTERVAL {
+        let now = Moment::from(now);
+        if self.since_promotion < PROMOTION_INTERVAL || self.next_promotion > Some(now) {
             return None;
         }
+        self.next_promotion = Some(now.plus(PROMOTION_SEARCH_DELAY));
         let lanes = self.lanes.served.iter_mut().filter(|(_, lane)| !lane.has_promoted());
         let waiting = lanes.filter_map(|(id, lane)| Some((lane.ages.first_key()?.0, id, lane)));
         let (since, id, lane) = waiting.min_by_key(|(since, ..)| *since)?;
-        if Moment::from(now).since(since) < MIN_WAIT_FOR_PROMOTION {
+        if now.since(since) < MIN_WAIT_FOR_PROMOTION {
             return None;
         }
         let ((_, task), ()) = lane.ages.pop_first()?;
         let metadata = self.slots.get_mut(task)?.metadata_mut()?;
         lane.change_rank(metadata.rank(task), Rank::promoted(task));
         metadata.is_promoted = true;
-        self.since_promotion = 0;
+        (self.since_promotion, self.next_promotion) = (0, None);
         Some(Arc::clone(id))
     }
 

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::FutureExt;
 use futures::future::OptionFuture;
-use futures::stream::{FuturesUnordered, Stream, StreamExt};
+use futures::stream::{FuturesOrdered, Stream, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{AddWatchMode, Client, Error, EventKind, SessionState, Watch, WatchEvent};
@@ -214,7 +214,8 @@ impl LeaderLoop<'_> {
         let max_in_flight = window(self.client, usize::MAX);
         let mut unsent = Unsent::new(self.client, self.layout);
         // The session paces the fetches itself, and the next scan makes them obsolete.
-        let (mut in_flight, mut fetches) = (InFlight::default(), FuturesUnordered::new());
+        // The tasks of a fairness key get their rounds in the order of these reads.
+        let (mut in_flight, mut fetches) = (InFlight::default(), FuturesOrdered::new());
         let mut clock = self.clock.subscribe();
         let (mut disconnected, mut ended, mut work) = (false, false, 0);
         // Tasks that were submitted during the scan must be ranked together with the listed ones.

@@ -102,11 +102,11 @@ async fn selection_misses_no_job_that_is_retried_meanwhile() {
 async fn estimate_finds_due_jobs_between_delayed_ones() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    submit_delayed(&queue, &["f"; 6_000]).await;
-    queue.submit_batch_with(vec![(Bytes::new(), TaskOptions::new()); 4_000]).await.unwrap();
-    submit_delayed(&queue, &["f"; 6_000]).await;
+    submit_delayed(&queue, &["f"; 3_000]).await;
+    queue.submit_batch_with(vec![(Bytes::new(), TaskOptions::new()); 1_000]).await.unwrap();
+    submit_delayed(&queue, &["f"; 12_000]).await;
     let counts = JobReader::open(&queue).await.unwrap().counts().await.unwrap();
     let counts = serde_json::json!(counts);
     assert_eq!(counts["is_estimate"], true);
-    assert!((3_000..=5_000).contains(&counts["waiting"].as_u64().unwrap()), "{counts}");
+    assert!((800..=1_200).contains(&counts["waiting"].as_u64().unwrap()), "{counts}");
 }

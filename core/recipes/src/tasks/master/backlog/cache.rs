@@ -46,6 +46,7 @@ impl Backlog {
     pub(crate) fn next_reads(&mut self, max_bytes: usize) -> Vec<(TaskId, u64)> {
         let share = self.budget / self.lanes.served.len().max(1);
         if self.bytes > self.budget {
+            self.may_refill = true;
             for lane in self.lanes.served.values_mut() {
                 self.bytes -= lane.evict_beyond(share, 1);
             }
@@ -68,6 +69,11 @@ impl Backlog {
     /// is full, each lane receives its first task and up to `read_ahead` bytes.
     fn refill_lanes(&mut self, read_ahead: usize) -> Vec<(CompactId, u64)> {
         let mut wanted = Vec::new();
+        self.may_refill =
+            self.may_refill && self.lanes.served.values().any(|it| !it.evicted.is_empty());
+        if !self.may_refill {
+            return wanted;
+        }
         for lane in self.lanes.served.values() {
             let first_cached = lane.cached.first_key_value().map(|(rank, _)| *rank);
             let mut lane_reads = 0;

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
+
 use super::{Ready, size};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::model::isolation::TaskKind;
@@ -53,12 +55,6 @@ pub(crate) struct Order {
     /// The priority and the turn, or `None` for a promoted task.
     place: Option<(Reverse<i32>, u64)>,
     pub(crate) rank: Rank,
-}
-
-impl Order {
-    pub(crate) fn in_turn(self, turn: u64) -> Order {
-        Order { place: self.place.map(|(priority, _)| (priority, turn)), ..self }
-    }
 }
 
 /// The maximum number of tasks at the front of a lane of retries that are considered for a free
@@ -196,12 +192,17 @@ pub(super) struct Lanes {
     pub(super) served: BTreeMap<LaneId, Lane>,
     pub(super) unserved: BTreeMap<LaneId, Lane>,
     pub(super) abilities: AbilitySets,
+    /// The served lanes of each ability list, except those of isolated attempts.
+    by_group: Vec<BTreeSet<LaneId>>,
+    isolated: BTreeSet<LaneId>,
     /// The functions whose tasks must not be assigned.
     held: BTreeSet<String>,
     /// The latest place in the line that has been given out.
     last_turn: u64,
-    /// The place of the lanes without fairness keys.
-    pub(super) shared_turn: u64,
+    /// The number of served lanes with fairness keys.
+    fair_count: usize,
+    /// The place of the other lanes, for each ability list and priority, while that is not 0.
+    shared_turns: FxHashMap<(usize, Reverse<i32>), u64>,
 }
 
 fn groups_of(lane: &LaneId, abilities: &AbilitySets) -> Vec<usize> {
@@ -222,6 +223,8 @@ impl Lanes {
         if !self.served.contains_key(id) && !self.unserved.contains_key(id) {
             let is_held = self.held.contains(id.needs.function());
             let groups = if is_held { Vec::new() } else { groups_of(id, &self.abilities) };
+            self.index(id, &groups, |lanes| lanes.insert(Arc::clone(id)));
+            self.fair_count += usize::from(id.is_fair && !groups.is_empty());
             let lanes = if groups.is_empty() { &mut self.unserved } else { &mut self.served };
             self.last_turn += 1;
             lanes.insert(Arc::clone(id), Lane { groups, turn: self.last_turn, ..Lane::default() });
@@ -232,29 +235,57 @@ impl Lanes {
         }
     }
 
-    pub(super) fn order(&self, id: &LaneId, lane: &Lane, rank: Rank) -> Order {
-        let turn = if id.is_fair { lane.turn } else { self.shared_turn };
-        Order { place: rank.class.parts().map(|(priority, _)| (priority, turn)), rank }
+    /// Applies `change` to each index that a lane with these `groups` belongs in.
+    fn index(
+        &mut self,
+        id: &LaneId,
+        groups: &[usize],
+        change: impl Fn(&mut BTreeSet<LaneId>) -> bool,
+    ) {
+        for group in groups {
+            change(if id.is_isolated() { &mut self.isolated } else { &mut self.by_group[*group] });
+        }
     }
 
-    /// Sends a lane to the end of the line if its turn has ended with the task of rank `taken`.
+    /// Returns the lanes that one of `groups` can run, and those of isolated attempts.
+    pub(super) fn of_groups(&self, groups: &[usize]) -> BTreeSet<&LaneId> {
+        groups.iter().flat_map(|group| &self.by_group[*group]).chain(&self.isolated).collect()
+    }
+
+    pub(super) fn order(&self, id: &LaneId, lane: &Lane, rank: Rank) -> Order {
+        let turn = |priority| {
+            let shared = |group: &usize| self.shared_turns.get(&(*group, priority)).copied();
+            let shared = lane.groups.iter().map(|group| shared(group).unwrap_or(0));
+            if id.is_fair { lane.turn } else { shared.min().unwrap_or(0) }
+        };
+        Order { place: rank.class.parts().map(|(priority, _)| (priority, turn(priority))), rank }
+    }
+
+    /// Sends a lane to the end of the line if its turn ends with its task of rank `taken`, which
+    /// must still be in the lane.
     pub(super) fn on_taken(&mut self, id: &LaneId, taken: Rank) {
-        let Some((_, round)) = taken.class.parts() else { return };
+        let Some((priority, round)) = taken.class.parts() else { return };
+        let Some(lane) = self.served.get_mut(id).filter(|_| self.fair_count > 0) else { return };
         self.last_turn += 1;
         if !id.is_fair {
-            self.shared_turn = self.last_turn;
-        } else if let Some(lane) = self.served.get_mut(id)
-            && lane
-                .first()
-                .and_then(|next| next.class.parts())
-                .is_none_or(|(_, next)| next.get() / 2 != round.get() / 2)
-        {
+            let places = lane.groups.iter().map(|group| ((*group, priority), self.last_turn));
+            return self.shared_turns.extend(places);
+        }
+        let cached = lane.cached.keys().copied().find(|rank| *rank != taken);
+        let next = cached.into_iter().chain(lane.evicted.first_key()).min();
+        if next.and_then(|it| it.class.parts()).is_none_or(|it| it.1.get() / 2 != round.get() / 2) {
             lane.turn = self.last_turn;
         }
     }
 
     pub(super) fn remove(&mut self, id: &LaneId) {
-        self.served.remove(id);
+        if let Some(lane) = self.served.remove(id) {
+            self.index(id, &lane.groups, |lanes| lanes.remove(id));
+            self.fair_count -= usize::from(id.is_fair);
+            if self.fair_count == 0 {
+                self.shared_turns.clear();
+            }
+        }
         self.unserved.remove(id);
     }
 
@@ -283,7 +314,15 @@ impl Lanes {
             _ => is_runnable(id, added.iter().copied()),
         };
         self.served.extend(self.unserved.extract_if(.., enters));
-        self.served.iter_mut().for_each(|(id, lane)| lane.groups = groups_of(id, abilities));
+        (self.by_group, self.isolated) = (vec![BTreeSet::new(); abilities.len()], BTreeSet::new());
+        let mut served = std::mem::take(&mut self.served);
+        for (id, lane) in &mut served {
+            lane.groups = groups_of(id, abilities);
+            self.index(id, &lane.groups, |lanes| lanes.insert(Arc::clone(id)));
+        }
+        self.fair_count = served.keys().filter(|id| id.is_fair).count();
+        self.shared_turns.clear();
+        self.served = served;
         freed
     }
 }

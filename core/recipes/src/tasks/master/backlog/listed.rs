@@ -79,8 +79,8 @@ impl Backlog {
         }
     }
 
-    /// Returns `true` if pages have left out payloads that are needed next. Until they are read, the
-    /// tasks of other lanes would overtake theirs.
+    /// Returns `true` if pages have left out payloads that are needed next. Until they are read,
+    /// the tasks of other lanes would overtake theirs.
     pub(crate) fn awaits_payloads(&self) -> bool {
         let lacks_first = |lane: &Lane| lane.leading().next().is_none();
         self.listed.as_ref().is_some_and(|listed| !listed.lacks_pages)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Action, READY_BYTES, Scheduler};
 use crate::tasks::master::assignment_request::Choice;
-use crate::tasks::master::backlog::{Backlog, LaneId, Order};
+use crate::tasks::master::backlog::LaneId;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
@@ -31,34 +31,6 @@ enum Match {
     /// The task must not start beside a cancelled handler that is still running.
     Overlapping,
     Waiting,
-}
-
-/// A position in a lane, with the order of its task.
-type Visit = (Order, LaneId, usize);
-
-/// The positions that a pass has yet to visit.
-#[derive(Default)]
-struct Visits {
-    fair: BinaryHeap<Reverse<Visit>>,
-    /// The lanes without fairness keys. Their common turn changes, so it is not part of the order.
-    plain: BinaryHeap<Reverse<Visit>>,
-}
-
-impl Visits {
-    fn push(&mut self, order: Order, lane: LaneId, position: usize) {
-        match lane.is_fair {
-            true => self.fair.push(Reverse((order, lane, position))),
-            false => self.plain.push(Reverse((order.in_turn(0), lane, position))),
-        }
-    }
-
-    fn pop(&mut self, backlog: &Backlog) -> Option<Visit> {
-        let plain = self.plain.peek().map(|it| it.0.0.in_turn(backlog.shared_turn()));
-        match self.fair.peek().is_some_and(|fair| plain.is_none_or(|plain| fair.0.0 < plain)) {
-            true => self.fair.pop().map(|visit| visit.0),
-            false => self.plain.pop().map(|visit| visit.0),
-        }
-    }
 }
 
 /// Returns `true` if one of the `groups` that can run `lane` is `free`. An isolated attempt
@@ -123,18 +95,21 @@ impl Scheduler {
         if !free.is_empty() {
             self.backlog.promote(self.now);
         }
-        let fronts = self.backlog.fronts(|lane, groups| may_start(lane, groups, &free));
-        let mut visits = Visits::default();
-        fronts.for_each(|(order, lane)| visits.push(order, lane.clone(), 0));
+        let fronts = self.backlog.fronts_of(&free);
+        let mut visits: BinaryHeap<_> =
+            fronts.map(|(order, lane)| Reverse((order, lane.clone(), 0))).collect();
         let (mut assigned, mut fetching) = (0, BTreeSet::new());
         while assigned < MAX_ASSIGNMENTS_PER_PASS
-            && let Some((order, lane, mut position)) = visits.pop(&self.backlog)
+            && let Some(Reverse((order, lane, mut position))) = visits.pop()
         {
             if !may_start(&lane, self.backlog.groups(&lane), &free) {
                 continue;
             }
             // An entry is outdated if a promotion or a limit has changed the front of its lane.
-            if self.backlog.rank(&lane, position) != Some(&order.rank) {
+            let current = self.backlog.order(&lane, position).filter(|it| it.rank == order.rank);
+            if current != Some(order) {
+                // The task is the same, but another lane has used the turn that the two share.
+                visits.extend(current.map(|order| Reverse((order, lane, position))));
                 continue;
             }
             if !self.functions.has_room(lane.needs.function(), &self.limiter) {
@@ -179,9 +154,8 @@ impl Scheduler {
             }
             let resumed = (!changed.contains(&lane)).then_some((lane, position));
             for (lane, position) in changed.into_iter().map(|lane| (lane, 0)).chain(resumed) {
-                if let Some(order) = self.backlog.order(&lane, position) {
-                    visits.push(order, lane, position);
-                }
+                let order = self.backlog.order(&lane, position);
+                visits.extend(order.map(|order| Reverse((order, lane, position))));
             }
         }
     }

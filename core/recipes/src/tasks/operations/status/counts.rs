@@ -13,6 +13,10 @@ use crate::tasks::operations::scan::Scan;
 
 /// The number of records under one parent znode above which the counts are estimated.
 const SAMPLE_SIZE: usize = 10_000;
+/// The number of parts over which a sample is spread, unless they would be shorter than the
+/// minimum.
+const MAX_PARTS: usize = 256;
+const MIN_PART_LEN: usize = 128;
 
 /// The number of tasks in each state.
 #[derive(Debug)]
@@ -44,7 +48,7 @@ impl StateReader {
         Ok(counts)
     }
 
-    /// Adds the tasks in `place` to `counts`. If there are too many, each page of their listing is
+    /// Adds the tasks in `place` to `counts`. If there are too many, each part of their listing is
     /// estimated from its first ones, because neighbouring tasks tend to be in the same state.
     pub(crate) async fn count(
         &self,
@@ -57,32 +61,40 @@ impl StateReader {
         let (batch_len, mut bytes_left) = (window(&self.client, 2 * MAX_IN_FLIGHT), 0);
         while let Some(page) = listing.next_ids(&self.client).await? {
             let stored = (listing.stat().num_children.unsigned_abs() as usize).max(page.len());
-            let share = |total: usize| (total * page.len()).div_ceil(stored);
-            let sampled = page.iter().take(share(SAMPLE_SIZE));
-            let sampled: Vec<_> = sampled.map(|id| (id.clone(), (place, String::new()))).collect();
-            let (mut unread, mut sample) = (&sampled[..], BTreeMap::<_, u64>::new());
-            bytes_left += share(max_bytes);
-            while !unread.is_empty() && bytes_left > 0 {
-                let batch = unread.split_off(..batch_len.min(unread.len())).unwrap_or_default();
-                for (found, standing) in self.classify(reader.read_tasks(batch).await?).await? {
-                    if reader.reads_payloads() {
-                        bytes_left = bytes_left.saturating_sub(found.stat.data_length as usize);
+            for part in page.chunks((stored / MAX_PARTS).max(MIN_PART_LEN)) {
+                let share = |total: usize| (total * part.len()).div_ceil(stored);
+                let sampled = part.iter().take(share(SAMPLE_SIZE));
+                let sampled: Vec<_> =
+                    sampled.map(|id| (id.clone(), (place, String::new()))).collect();
+                let (mut read, mut sample) = (0, BTreeMap::<_, u64>::new());
+                bytes_left += share(max_bytes);
+                for batch in sampled.chunks(batch_len) {
+                    for (found, standing) in self.classify(reader.read_tasks(batch).await?).await? {
+                        if reader.reads_payloads() {
+                            bytes_left = bytes_left.saturating_sub(found.stat.data_length as usize);
+                        }
+                        counts.note_wait(standing);
+                        *sample.entry(standing.state()).or_default() += 1;
                     }
-                    if let Standing::Due { since_ms } = standing {
-                        counts.due_since_ms =
-                            Some(counts.due_since_ms.unwrap_or(i64::MAX).min(since_ms));
+                    read += batch.len();
+                    if bytes_left == 0 {
+                        break;
                     }
-                    *sample.entry(standing.state()).or_default() += 1;
                 }
+                counts.add(sample, (read < part.len()).then_some(part.len() as u64));
             }
-            let is_sample = sampled.len() - unread.len() < page.len();
-            counts.add(sample, is_sample.then_some(page.len() as u64));
         }
         Ok(())
     }
 }
 
 impl StateCounts {
+    fn note_wait(&mut self, standing: Standing) {
+        if let Standing::Due { since_ms } = standing {
+            self.due_since_ms = Some(self.due_since_ms.unwrap_or(i64::MAX).min(since_ms));
+        }
+    }
+
     /// Adds the counts of a sample, scaled to `total` if that is given.
     fn add(&mut self, sample: BTreeMap<JobState, u64>, total: Option<u64>) {
         self.is_estimate |= total.is_some();

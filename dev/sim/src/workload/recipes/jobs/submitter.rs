@@ -160,6 +160,7 @@ fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskO
         .max_attempts(1 + random.below(2) as u32)
         .initial_backoff(Duration::from_millis(100))
         .delay(Duration::from_millis(if random.one_in(12) { random.below(4_000) } else { 0 }))
+        .fairness_key(["", "", "a", "b"][random.below(4) as usize])
         .priority(random.below(2) as i32);
     if call.has_on_failure && call.shares_alert {
         let shared = TaskOptions::new().key(ALERT_KEY).key_until(KeyUntil::Finished);

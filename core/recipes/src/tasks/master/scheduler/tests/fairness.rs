@@ -84,3 +84,15 @@ fn new_key_waits_for_one_round_and_gets_no_credit_for_the_past() {
         assert_eq!(shop.run(7), "bababaa");
     }
 }
+
+#[test]
+fn tasks_of_other_workers_do_not_use_the_turn_of_tasks_without_a_key() {
+    let mut shop = Shop::new(1);
+    let head =
+        WorkerHead { capacity: 1, abilities: vec!["h()".to_owned()], ..WorkerHead::default() };
+    shop.scheduler.on_event(QueueNode::Worker("x".to_owned()), EventKind::Created, &mut Vec::new());
+    shop.scheduler.on_worker_read("x", Some(head), &mut Vec::new());
+    shop.submit("f", "aaa---");
+    shop.submit("h", "------");
+    assert_eq!(shop.run(8).matches('a').count(), 2);
+}
