@@ -59,6 +59,12 @@ const SCENARIOS: &[Scenario] = &[
         programs: &["hold.py", "lock.py", "lock.mjs", "fencing.py", "event_loop.c"],
         reactions: &[],
     },
+    Scenario {
+        background: Some("front/watch.mjs"),
+        programs: &["front/elect.c"],
+        reactions: &["candidates: 1"],
+    },
+    Scenario { background: None, programs: &["test_master_worker.py"], reactions: &[] },
     Scenario { background: None, programs: &["test_leader.py", "leader.test.mjs"], reactions: &[] },
     Scenario {
         background: Some("work.py"),
@@ -67,11 +73,12 @@ const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-/// The tutorials' files with a task, each with the program that submits it.
-const TUTORIALS: &[(&str, &str)] = &[
-    ("exports.py", "jobs/request_export.py"),
-    ("exports.mjs", "jobs/request-export.mjs"),
-    ("exports.c", "jobs/request_export.c"),
+/// The tutorials' files with a task, each with the program that submits it and with its output.
+const TUTORIALS: &[[&str; 3]] = &[
+    ["front/tasks.py", "front/tasks.py", "front/tasks.py.txt"],
+    ["jobs/exports.py", "jobs/request_export.py", "jobs/exports.txt"],
+    ["jobs/exports.mjs", "jobs/request-export.mjs", "jobs/exports.txt"],
+    ["jobs/exports.c", "jobs/request_export.c", "jobs/exports.txt"],
 ];
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
@@ -87,8 +94,8 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     if args.selects("tsconfig.json") {
         step::record_result("tsconfig.json", check_types(), failures);
     }
-    for (tasks, caller) in TUTORIALS.iter().filter(|(_, caller)| args.selects(caller)) {
-        step::record_result(caller, check_tutorial(tasks, caller), failures);
+    for [tasks, caller, output] in TUTORIALS.iter().filter(|[_, caller, _]| args.selects(caller)) {
+        step::record_result(caller, check_tutorial(tasks, caller, output), failures);
     }
 }
 
@@ -122,13 +129,13 @@ fn check_types() -> Result<()> {
 }
 
 /// Runs the task of a tutorial on `pinfold work`, and checks what its caller prints.
-fn check_tutorial(tasks: &str, caller: &str) -> Result<()> {
+fn check_tutorial(tasks: &str, caller: &str, output: &str) -> Result<()> {
     let (_data, server) = start_server()?;
     let mut caller = command(caller, &server)?;
-    let mut work = super::work(&path("jobs").join(tasks))?;
+    let mut work = super::work(&path(tasks))?;
     let workers =
         Process::spawn("pinfold work", work.env("PINFOLD_HOSTS", server.address()), drop)?;
-    step::expect_output(&mut caller, &path("jobs/exports.txt"))?;
+    step::expect_output(&mut caller, &path(output))?;
     workers.signal(Signal::TERM)?;
     workers.wait(TIMEOUT).map(drop)
 }
