@@ -189,8 +189,8 @@ async def test_a_handler_that_kills_its_process(flavour: Flavour) -> None:
         async with flavour.open(server.address) as client:
             queue = module.TaskQueue(client, "/app")
             await settle(module.Master(client, "/app", "m").start())
-            # The start of a task with a key is recorded before its handler runs.
-            task = await settle(queue.submit(b"", key="mortal"))
+            # The start of a task with a limit is recorded before its handler runs.
+            task = await settle(queue.submit(b"", limit_key="mortal", max_running=1))
             program = [sys.executable, "-c", textwrap.dedent(script), server.address]
             # Nothing else waits for the loop.
             done = subprocess.run(program, timeout=60, check=False)  # noqa: ASYNC221

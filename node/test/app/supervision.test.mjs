@@ -100,8 +100,8 @@ describe("pinfold work", { concurrency: true }, () => {
     const { app, logged } = work(t, ["-p1", "-c4"]);
     await app.remote("hang later").submit();
     await logged("hanging");
-    // A job with a key is not taken back from a child at a deadline.
-    const parent = await app.remote("parent", { key: "parent" }).submit();
+    // A job with a limit is not taken back from a child at a deadline.
+    const parent = await app.remote("parent", { maxRunning: 1 }).submit();
     assert.equal(await parent.result(), 1);
     await logged(`${parent.id} returned in .*did not respond`);
     await logged(`${parent.id} done in .* attempt=1`);

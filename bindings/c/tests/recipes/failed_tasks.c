@@ -137,10 +137,11 @@ static void test_killed_worker(pinfold_client_t *client, const char *program, co
     extern char **environ;
     char *arguments[] = {(char *)(uintptr_t)program, (char *)(uintptr_t)hosts, "victim", NULL};
     pinfold_reply_t *reply;
-    /* The start of a task with a key is recorded before its handler runs. */
+    /* The start of a task with a limit is recorded before its handler runs. */
     pinfold_submit_options_t options;
     EXPECT_OK(pinfold_submit_options_init(&options, sizeof options));
-    options.key = "victim";
+    options.limit_key = "victim";
+    options.max_running = 1;
     EXPECT_OK(pinfold_task_queue_submit(client, ROOT, "good", 4, &options, SOON, &reply));
     pid_t child;
     EXPECT(posix_spawn(&child, program, NULL, NULL, arguments, environ) == 0);

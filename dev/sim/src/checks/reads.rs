@@ -85,6 +85,11 @@ impl ReadReply<'_> {
         let names = names.iter().filter(|name| (&range.first..=&range.last).contains(name));
         let expected = names.filter_map(|name| {
             let child = model.node(&format!("{}/{name}", self.path), self.zxid)?;
+            // The model does not know the identities of a session.
+            let denied = (name.as_str(), None, Stat::default());
+            if child.is_private && actual.contains(&denied) {
+                return Some(denied);
+            }
             let head = range.head_of(child.data.as_deref().unwrap_or_default());
             Some((name.as_str(), Some(head), child.stat))
         });

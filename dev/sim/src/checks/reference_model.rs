@@ -19,6 +19,8 @@ pub(crate) struct Node {
     pub(crate) data: Option<Vec<u8>>,
     pub(crate) stat: Stat,
     pub(crate) children: Vec<String>,
+    /// Whether the ACL hides the data from a client without identities.
+    pub(crate) is_private: bool,
 }
 
 /// The state of a path as of `zxid`. `node` is `None` if the znode did not exist.
@@ -117,7 +119,8 @@ impl ReferenceModel {
         let node = read(&self.state, path).map(|(data, stat)| {
             let names = self.state.get_children(path, &superuser()).map(|(names, _)| names);
             let children = names.unwrap_or_default().into_iter().map(str::to_owned).collect();
-            Node { data: data.map(|data| data.to_vec()), stat, children }
+            let is_private = self.state.get_data(path, &[]).is_err();
+            Node { data: data.map(|data| data.to_vec()), stat, children, is_private }
         });
         let versions = self.versions.entry(path.to_owned()).or_default();
         if versions.last().is_some_and(|version| version.zxid == zxid) {

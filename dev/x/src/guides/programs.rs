@@ -75,7 +75,7 @@ const SCENARIOS: &[Scenario] = &[
 
 /// The tutorials' files with a task, each with the program that submits it and with its output.
 const TUTORIALS: &[[&str; 3]] = &[
-    ["front/tasks.py", "front/tasks.py", "front/tasks.py.txt"],
+    ["front/shop.py", "front/shop.py", "front/shop.py.txt"],
     ["jobs/exports.py", "jobs/request_export.py", "jobs/exports.txt"],
     ["jobs/exports.mjs", "jobs/request-export.mjs", "jobs/exports.txt"],
     ["jobs/exports.c", "jobs/request_export.c", "jobs/exports.txt"],
