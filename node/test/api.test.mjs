@@ -41,10 +41,18 @@ test("every operation of a recipe is offered", () => {
   const sources = files.filter((name) => name.endsWith(".ts") && name !== "vocabulary.ts");
   const text = sources.map((name) => readFileSync(new URL(name, folder), "utf8")).join("");
   const operations = api.recipes.flatMap((recipe) => recipe.operations.map(({ name }) => name));
-  // The worker reaches these through `worker_serve`, `worker_serve_app` and `worker_settle`.
+  // The App reads dead letters by task through the core. The worker reaches the others through
+  // `worker_serve`, `worker_serve_app` and `worker_settle`.
   assert.deepEqual(
     operations.filter((name) => !text.includes(`"${name}"`)),
-    ["schedule_declare", "worker_start", "worker_fail", "worker_retry", "worker_release"],
+    [
+      "task_queue_dead_letters_of",
+      "schedule_declare",
+      "worker_start",
+      "worker_fail",
+      "worker_retry",
+      "worker_release",
+    ],
   );
 });
 

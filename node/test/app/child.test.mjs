@@ -100,6 +100,7 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     keep_results_ms: 86_400_000,
     keep_failed_ms: 0,
     max_results: 0,
+    max_receipts: 0,
     abilities: [],
     outboxes: [],
   });
