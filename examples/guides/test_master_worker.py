@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import Any
 
 ROOT = Path(__file__).parents[2]
 PATIENCE_SECONDS = 90
@@ -17,7 +18,7 @@ def test_guide_survives_its_three_failures(tmp_path: Path) -> None:
     shutil.copy(ROOT / "examples/05-master-worker/master_worker.py", tmp_path)
     guide = (ROOT / "docs/coordination/master-worker.md").read_text()
     variables = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
-    options = {"cwd": tmp_path, "env": variables, "text": True}
+    options: dict[str, Any] = {"cwd": tmp_path, "env": variables, "text": True}
     shell = subprocess.Popen(["bash"], stdin=subprocess.PIPE, start_new_session=True, **options)
     try:
         for kind, block in re.findall(r"```(sh|console)\n(.*?)```", guide, re.DOTALL):

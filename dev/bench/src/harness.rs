@@ -276,6 +276,7 @@ mod tests {
         }
         let shared = groups.iter().find(|group| group.len() > 1).unwrap();
         let names: Vec<_> = shared.iter().map(|row| row.name).collect();
-        assert_eq!(names, ["tasks-node", "tasks-node-work", "tasks-node-3", "tasks-c", "outbox"]);
+        let expected = "tasks-node tasks-node-work tasks-node-3 tasks-c outbox tasks-options";
+        assert_eq!(names.join(" "), expected);
     }
 }

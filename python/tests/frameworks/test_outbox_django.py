@@ -195,8 +195,9 @@ def test_idle_database_without_autocommit_delays_no_row(
     transaction.set_autocommit(False, "other")
     with transaction.atomic():
         tasks.echo.enqueue("committed")
+    rows = count_rows("default", app)
     transaction.set_autocommit(True, "other")
-    assert count_rows("default", app) == 1
+    assert rows == 1
 
 
 @pytest.mark.parametrize("alias", ["default"], indirect=True)

@@ -201,6 +201,13 @@ pub(super) const ROWS: &[Row] = &[
         ..Row::QUEUE
     },
     Row {
+        name: "tasks-options",
+        description: "Node, 30,000 tasks with a key and a time limit, `pinfold work -p 1 -c 100`",
+        method: Method::Queue(Library::NodeWorkWithOptions),
+        targets: &[(Client(NodeWork), TotalCpu, AtMost(1.5))],
+        ..Row::QUEUE
+    },
+    Row {
         name: "tasks-node-2000",
         description: "Node, a backlog of 30,000 tasks, `app.worker()` with 2,000 slots",
         method: Method::Queue(NodeTasks),
@@ -238,13 +245,6 @@ pub(super) const ROWS: &[Row] = &[
         description: "Node, a backlog of 30,000 tasks beside 100,000 of a paused task, 100 slots",
         method: Method::Queue(BesidePaused(100_000)),
         targets: &[(Client(BesidePaused(0)), Throughput, AtLeast(0.9))],
-        ..Row::QUEUE
-    },
-    Row {
-        name: "tasks-options",
-        description: "Node, 30,000 tasks with a key and a time limit, `pinfold work -p 1 -c 100`",
-        method: Method::Queue(Library::NodeWorkWithOptions),
-        targets: &[(Client(NodeWork), TotalCpu, AtMost(1.5))],
         ..Row::QUEUE
     },
     Row {
