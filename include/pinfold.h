@@ -3191,7 +3191,7 @@ pinfold_status_t pinfold_json_set_text(pinfold_json_t *json,
 
 /**
  * Stores `length` bytes at `pointer` as a Base64 string, which a Python task receives as `bytes`
- * if its annotation says so. See `pinfold_json_set` for how `pointer` is resolved.
+ * if the parameter has that type. See `pinfold_json_set` for how `pointer` is resolved.
  */
 pinfold_status_t pinfold_json_set_bytes(pinfold_json_t *json,
                                         const char *pointer,

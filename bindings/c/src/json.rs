@@ -505,7 +505,7 @@ pub extern "C" fn pinfold_json_set_text(
 }
 
 /// Stores `length` bytes at `pointer` as a Base64 string, which a Python task receives as `bytes`
-/// if its annotation says so. See `pinfold_json_set` for how `pointer` is resolved.
+/// if the parameter has that type. See `pinfold_json_set` for how `pointer` is resolved.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_json_set_bytes(
     json: *mut pinfold_json_t,

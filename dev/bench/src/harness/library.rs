@@ -29,7 +29,7 @@ pub(super) enum Library {
     NodeWorkWithOptions,
     /// This number of workers in Node, which share 200 tasks whose jobs have those options.
     Fleet(u32),
-    /// The same fleet on BullMQ, with fsync.
+    /// The workers and jobs of `Fleet` on BullMQ, with fsync.
     BullMqFleet(u32),
     /// `NodeOutbox`, whose jobs have a key.
     KeyedOutbox,

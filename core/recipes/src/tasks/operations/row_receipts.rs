@@ -46,7 +46,7 @@ impl Epoch {
     }
 }
 
-/// What a receipt says about its row.
+/// The state of a row, as its receipt records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RowState {
     Held,

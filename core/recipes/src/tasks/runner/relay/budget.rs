@@ -26,7 +26,7 @@ const COUNTS_PER_BUDGET: u64 = 16;
 /// How long the budget stays lowered after the servers have lacked room.
 const SHORTAGE_PERIOD: Duration = Duration::from_secs(3_600);
 
-/// What a relay reports to the task that removes receipts.
+/// The state that a relay shares with the task that removes receipts.
 #[derive(Default)]
 pub(super) struct Budget {
     changed: Notify,

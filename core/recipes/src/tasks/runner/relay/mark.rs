@@ -14,7 +14,7 @@ use crate::tasks::model::outbox::query::Query;
 /// The time between two checks of the mark, which a migration can drop.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
-/// What a relay knows about the mark of its table.
+/// The last observed state of the mark of an outbox table.
 #[derive(Default)]
 pub(super) struct Mark {
     checked_at: Option<Instant>,
