@@ -4,7 +4,7 @@
 //! is followed by a page: a list of [`Head`] values, and whether the range has further children. A
 //! server that does not know the extension sends no page.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use crate::jute::from_bytes_prefix;
 use crate::records::ChildRange;
@@ -15,7 +15,18 @@ pub const HEAD_PAGE_BYTES: usize = 256 << 10;
 
 /// The name of a child, the start of its data and its stat. The data is `None`, and the stat is
 /// empty, if the child's ACL does not let the client read it.
-pub type Head<'a, Name = &'a str> = (Name, Option<&'a [u8]>, Stat);
+pub type Head<'a, Name = &'a str> = (Name, Option<HeadData<'a>>, Stat);
+
+/// The start of a child's data. Serde would encode a plain slice one byte at a time.
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+#[serde(transparent)]
+pub struct HeadData<'a>(pub &'a [u8]);
+
+impl Serialize for HeadData<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.0)
+    }
+}
 
 /// The children that a page is taken from, in the order of their names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,4 +5,4 @@ pub use crate::keystore::certificate::CertificateFacts;
 pub use crate::text::decode_text;
 
 pub use crate::capability::{LIST_CAPABILITIES, TEMPORARY};
-pub use crate::child_heads::{HEAD_PAGE_BYTES, Head, HeadRange};
+pub use crate::child_heads::{HEAD_PAGE_BYTES, Head, HeadData, HeadRange};

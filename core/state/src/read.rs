@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 use pinfold_proto::acl::{Acl, Id, Perms};
 use pinfold_proto::error::ErrorCode;
-use pinfold_proto::internal::{HEAD_PAGE_BYTES, Head, HeadRange};
+use pinfold_proto::internal::{HEAD_PAGE_BYTES, Head, HeadData, HeadRange};
 use pinfold_proto::records::ChildRange;
 use pinfold_proto::stat::Stat;
 
@@ -121,7 +121,11 @@ impl StateMachine {
             if bytes > HEAD_PAGE_BYTES && !page.is_empty() {
                 return Ok((page, true));
             }
-            page.push((name.to_owned(), head, child.map(Node::stat).unwrap_or_default()));
+            page.push((
+                name.to_owned(),
+                head.map(HeadData),
+                child.map(Node::stat).unwrap_or_default(),
+            ));
         }
         Ok((page, false))
     }

@@ -40,7 +40,7 @@ pub fn read_head_page(
         let page = jute::from_bytes::<(Vec<&str>, Stat, Vec<Head<'_>>, bool)>(&body).ok();
         // A copy lets the caller keep one child without the whole reply.
         let own = |(name, data, stat): Head<'_>| {
-            (name.to_owned(), data.map(|data| (Bytes::copy_from_slice(data), stat)))
+            (name.to_owned(), data.map(|data| (Bytes::copy_from_slice(data.0), stat)))
         };
         Ok(page.map(|(.., heads, has_more)| HeadPage {
             children: heads.into_iter().map(own).collect(),

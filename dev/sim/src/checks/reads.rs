@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use pinfold_proto::internal::{Head, HeadRange};
+use pinfold_proto::internal::{Head, HeadData, HeadRange};
 use pinfold_proto::records::{ChildRange, GetChildren2Response, GetDataResponse, StatResponse};
 use pinfold_proto::{Stat, jute};
 use serde::de::DeserializeOwned;
@@ -91,7 +91,7 @@ impl ReadReply<'_> {
                 return Some(denied);
             }
             let head = range.head_of(child.data.as_deref().unwrap_or_default());
-            Some((name.as_str(), Some(head), child.stat))
+            Some((name.as_str(), Some(HeadData(head)), child.stat))
         });
         let len = if has_more { actual.len().max(1) } else { usize::MAX };
         let expected: Vec<_> = expected.take(len).collect();
