@@ -44,7 +44,7 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
   readonly after?: readonly (Job | string)[] | undefined;
   /**
    * A task, or its name, that is submitted with its own options when the job fails permanently or
-   * is cancelled. Its `key` and `limitKey` must not be functions.
+   * is cancelled. Its `key`, `limitKey` and `fairnessKey` must not be functions.
    */
   readonly onFailure?:
     | { readonly name: string; readonly submit: (failure: JobFailure) => unknown }

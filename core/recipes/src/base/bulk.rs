@@ -7,14 +7,18 @@ mod heads;
 mod reads;
 mod transfers;
 
-use futures::future::FutureExt;
-use pinfold_client::{Client, Error, MultiOp, Pending};
+use futures::future::{FutureExt, join_all};
+use pinfold_client::ErrorCode::QuotaExceeded;
+use pinfold_client::{Client, Error, MultiOp, Pending, ReadOp, ReadResult};
 
+use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
 pub(crate) use batches::{Batcher, Batches, batch_limit};
 pub(crate) use heads::HeadReader;
 pub(crate) use reads::{Reads, ReplySize};
-pub(crate) use transfers::{PendingWrite, get, get_sized, is_paced, multi, multi_in_order};
+pub(crate) use transfers::{
+    PendingWrite, get, get_estimated, get_sized, is_paced, multi, multi_in_order,
+};
 
 /// The preferred number of concurrent reads in a [`Reads`].
 const MAX_READS_IN_FLIGHT: usize = 256;
@@ -54,6 +58,30 @@ pub(crate) async fn read_all<T: ReplySize, F: Future<Output = Result<T, Error>>>
         let Some(result) = reads.next().await else { return Ok(results) };
         results.push(result?);
     }
+}
+
+/// Lists the children of each path, with one request for many paths if the server allows it.
+/// Returns the outcomes in the order of `paths`.
+pub(crate) async fn list_each(
+    client: &Client,
+    paths: &[String],
+) -> Result<Vec<Result<Vec<String>, Error>>, Error> {
+    let mut lists = Vec::with_capacity(paths.len());
+    for paths in paths.chunks(window(client, MAX_READS_IN_FLIGHT)) {
+        let ops = paths.iter().map(|path| ReadOp::GetChildren { path: path.clone() });
+        let mut results = match client.multi_read(ops.collect()).await {
+            Err(error) if classify(&error) == ErrorClass::Rejected => Vec::new().into_iter(),
+            results => results?.into_iter(),
+        };
+        let list = async |path: &str, result: Option<Result<ReadResult, Error>>| match result {
+            Some(Ok(ReadResult::Children { names })) => Ok(names),
+            Some(Err(error)) if !error.is(QuotaExceeded) => Err(error),
+            _ => Ok(client.get_children(path).await?.0),
+        };
+        let pending: Vec<_> = paths.iter().map(|path| list(path, results.next())).collect();
+        lists.extend(join_all(pending).await);
+    }
+    Ok(lists)
 }
 
 /// Returns the maximum total size of the operations in one batch, in bytes.

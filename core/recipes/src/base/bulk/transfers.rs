@@ -46,7 +46,7 @@ pub(crate) type PendingWrite = Either<BoxFuture<'static, WriteOutcome>, Pending<
 
 /// Reads a znode like [`Client::get`], as soon as the connection has room for it.
 pub(crate) fn get(client: &Client, path: &str) -> impl Future<Output = ReadOutcome> + use<> {
-    queue_read(client, path, None)
+    get_estimated(client, path, None)
 }
 
 /// Reads a znode like [`get`], for a caller that already has its stat.
@@ -55,7 +55,7 @@ pub(crate) fn get_sized(
     path: &str,
     stat: &Stat,
 ) -> impl Future<Output = ReadOutcome> + use<> {
-    queue_read(client, path, Some(reply_bytes(stat)))
+    get_estimated(client, path, Some(reply_bytes(stat)))
 }
 
 /// Returns `true` if [`multi`] makes `ops` wait for room.
@@ -92,7 +92,8 @@ fn reply_bytes(stat: &Stat) -> usize {
     usize::try_from(stat.data_length).unwrap_or(0) + OVERHEAD_BYTES
 }
 
-fn queue_read(
+/// Reads a znode like [`get`], for a caller that may know its approximate size.
+pub(crate) fn get_estimated(
     client: &Client,
     path: &str,
     bytes: Option<usize>,

@@ -31,8 +31,8 @@ use tokio::time::Instant;
 
 use self::blocked::BlockedRecords;
 use self::gate::Gate;
-use self::lanes::Lanes;
-pub(crate) use self::lanes::{AbilitySets, LaneId, Order, Rank};
+pub(crate) use self::lanes::{AbilitySets, LaneId, Rank};
+use self::lanes::{Lane, Lanes};
 use self::listed::Listed;
 pub(crate) use self::listed::PageRequest;
 pub(crate) use self::marks::ReadMarks;
@@ -40,7 +40,8 @@ use self::marks::Rounds;
 use self::ready::size;
 pub(crate) use self::ready::{Ready, decode_ready};
 use self::slot::{Metadata, Profiles, Slot, Source};
-use self::turns::Turns;
+pub(crate) use self::turns::Order;
+use self::turns::{NO_ROUND, PAST_ROUND, Turns};
 use crate::base::packed_map::PackedMap;
 use crate::base::payload::MAX_PAYLOAD;
 use crate::tasks::layout::Layout;
@@ -237,7 +238,6 @@ impl Backlog {
             Some(Slot::Read(metadata)) => {
                 self.expiring.remove((metadata.expires, task));
                 self.withdraw(task, &metadata);
-                self.turns.leave(&metadata);
                 self.profiles.release(metadata.profile);
             }
             None => {}
@@ -253,6 +253,8 @@ impl Backlog {
         self.delayed.remove(task, metadata.queued);
         self.gate.remove(task, metadata);
         self.leave_lane(task, metadata);
+        let advances = self.turns.on_withdrawn(task, metadata);
+        self.advance(advances);
     }
 
     /// Removes a task from its lane, and returns its record if it was cached there.
@@ -344,9 +346,9 @@ impl Backlog {
     /// Adds a task that is due to its lane, with its record if that has been read.
     fn enter(&mut self, task: CompactId, ready: Option<Ready>) {
         let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut) else { return };
-        if metadata.profile.fairness_key.is_some() {
-            let held = self.gate.first_round(metadata);
-            self.turns.enter(metadata, held);
+        if metadata.profile.lane.is_fair && metadata.round == NO_ROUND {
+            let held = self.gate.first_round(task, metadata);
+            self.turns.enter(task, metadata, held);
         }
         let metadata = metadata.clone();
         self.watch_start_deadline(task, &metadata);
@@ -381,14 +383,17 @@ impl Backlog {
 
     /// Returns the lanes that a worker can run, each with the order of its first task.
     pub(crate) fn fronts(&self) -> impl Iterator<Item = (Order, &LaneId)> {
-        let lanes = self.lanes.served.iter();
-        lanes.filter_map(|(id, lane)| Some((self.lanes.order(id, lane, *lane.first()?), id)))
+        self.lanes.served.iter().filter_map(|lane| self.front(lane))
+    }
+
+    fn front<'a>(&self, (id, lane): (&'a LaneId, &Lane)) -> Option<(Order, &'a LaneId)> {
+        Some((self.turns.order(id, &lane.groups, *lane.first()?), id))
     }
 
     /// Returns the fronts of the lanes that one of these groups of workers can run, and of those of
     /// isolated attempts.
     pub(crate) fn fronts_of(&self, groups: &[usize]) -> impl Iterator<Item = (Order, &LaneId)> {
-        self.lanes.of_groups(groups).into_iter().filter_map(|id| Some((self.order(id, 0)?, id)))
+        self.lanes.of_groups(groups).filter_map(|lane| self.front(lane))
     }
 
     /// Returns the lanes that a worker can run, in the order of their first tasks.
@@ -405,7 +410,7 @@ impl Backlog {
 
     /// Returns the order of the task at `position` in a lane among the tasks of all lanes.
     pub(crate) fn order(&self, id: &LaneId, position: usize) -> Option<Order> {
-        Some(self.lanes.order(id, self.lanes.served.get(id)?, *self.rank(id, position)?))
+        Some(self.turns.order(id, self.groups(id), *self.rank(id, position)?))
     }
 
     /// Returns the rank of the task at `position` in a lane. After the first task, only the
@@ -447,13 +452,17 @@ impl Backlog {
         let class = lane.first()?.class;
         let eligible = lane.leading().take_while(|(rank, _)| id.is_retry() || rank.class == class);
         let rank = *eligible.take(skip.saturating_add(1)).last()?.0;
-        let metadata = self.metadata(rank.task)?.clone();
-        self.lanes.on_taken(id, rank);
-        let ready = self.leave_lane(rank.task, &metadata)?;
+        let stored = self.slots.get_mut(rank.task)?.metadata_mut()?;
+        let metadata = stored.clone();
+        if id.is_fair {
+            (stored.round, stored.earliest_round) = (PAST_ROUND, NO_ROUND);
+        }
+        let advances = self.turns.on_taken(rank.task, &metadata, &lane.groups);
+        let ready = self.leave_lane(rank.task, &metadata);
         self.gate.remove(rank.task, &metadata);
-        self.turns.on_taken(&metadata);
+        self.advance(advances);
         self.since_promotion += 1;
-        Some(ready)
+        ready
     }
 
     /// Promotes the longest-waiting task to the front of its lane. Call this method before each
@@ -554,6 +563,11 @@ impl Backlog {
             }
             (metadata.since, metadata.queued) = (due, due);
         }
+    }
+
+    /// Returns the estimated size of a task's record in bytes, if it has been read before.
+    pub(crate) fn record_size(&self, task: &TaskId) -> Option<usize> {
+        self.slot(task)?.metadata().map(Metadata::size)
     }
 
     /// Returns the moving average of recent record sizes, in bytes.

@@ -228,9 +228,10 @@ impl LeaderLoop<'_> {
             for action in out.drain(..) {
                 match action {
                     Action::Emit(event) => self.events.push(event),
-                    Action::Fetch(all) => {
-                        fetches.extend(all.into_iter().map(|it| requests.fetch(it)))
-                    }
+                    Action::Fetch(all) => fetches.extend(all.into_iter().map(|read| {
+                        let bytes = scheduler.backlog.record_size(&read.0);
+                        requests.fetch(read, bytes)
+                    })),
                     action => unsent.push(action),
                 }
             }

@@ -213,10 +213,14 @@ impl<'a> Requests<'a> {
         in_flight.others.push(request);
     }
 
-    /// Starts reading a waiting task. The future can be dropped at any time.
-    pub(crate) fn fetch(&self, (task, generation): (TaskId, u64)) -> impl Future<Output = Reply> {
+    /// Starts reading a waiting task of about `bytes`. The future can be dropped at any time.
+    pub(crate) fn fetch(
+        &self,
+        (task, generation): (TaskId, u64),
+        bytes: Option<usize>,
+    ) -> impl Future<Output = Reply> {
         let Requests { client, layout, check, max_attempts, .. } = self;
-        let pending = bulk::get(client, &layout.task(&task));
+        let pending = bulk::get_estimated(client, &layout.task(&task), bytes);
         async move {
             let read = (&task, generation, pending.await);
             let mut outcome = decode_task(client, layout, Some(check), read).await;

@@ -4,12 +4,14 @@
 //! from the front of that queue as the limit has room for are admitted to their lanes. The others
 //! are held here, where they add nothing to the cost of choosing the next task.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use tokio::time::Instant;
 
+use super::lanes::Class;
+use super::turns::{FIRST_ROUND, Round};
 use super::{
     Backlog, LaneId, MIN_WAIT_FOR_PROMOTION, Metadata, PROMOTION_INTERVAL, Rank, Ready, Slot, size,
 };
@@ -32,8 +34,8 @@ type Moves = BTreeMap<CompactId, bool>;
 #[derive(Debug, Default)]
 struct KeyQueue {
     needs: Needs,
-    /// Whether the tasks have fairness keys. Their ranks do not compare with those of others.
-    is_fair: bool,
+    /// The lane of tasks with fairness keys, whose ranks do not compare with those in other lanes.
+    fair_lane: Option<LaneId>,
     admitted: PackedMap<Rank, Arc<KeyLimit>>,
     held: PackedMap<Rank, Arc<KeyLimit>>,
     /// All tasks of the queue, ordered by the time at which they started waiting.
@@ -46,7 +48,7 @@ struct KeyQueue {
 
 impl KeyQueue {
     fn is_for(&self, lane: &LaneId) -> bool {
-        self.needs == lane.needs && self.is_fair == lane.is_fair
+        self.needs == lane.needs && self.fair_lane.as_ref() == lane.is_fair.then_some(lane)
     }
 
     /// Admits the longest run of tasks at the front that have the same limit and fit its room.
@@ -85,8 +87,8 @@ impl KeyQueue {
             && Moment::from(now).since(since) >= MIN_WAIT_FOR_PROMOTION
             && let Some(oldest) = slots.get(task).and_then(Slot::metadata)
             && let Some(first) = self.admitted.first_key().or(self.held.first_key())
-            && first.class < oldest.rank_by_priority(task).class
-            && let Some(limit) = self.held.remove(oldest.rank_by_priority(task))
+            && first.class < oldest.rank_in_gate(task).class
+            && let Some(limit) = self.held.remove(oldest.rank_in_gate(task))
         {
             self.held.insert(Rank::promoted(task), limit);
             self.since_promotion = 0;
@@ -96,7 +98,7 @@ impl KeyQueue {
 
 /// Returns the two ranks that a task can have in its key's queue.
 fn ranks(task: CompactId, metadata: &Metadata) -> [Rank; 2] {
-    [metadata.rank_by_priority(task), Rank::promoted(task)]
+    [metadata.rank_in_gate(task), Rank::promoted(task)]
 }
 
 /// The due tasks that have a limit.
@@ -119,11 +121,23 @@ impl Gate {
     }
 
     /// Returns the round of the first task that waits for the same limit with the same priority.
-    pub(super) fn first_round(&mut self, metadata: &Metadata) -> Option<NonZeroU32> {
-        let queue = self.queue_of(metadata)?;
-        let (priority, round) =
-            queue.admitted.first_key().or(queue.held.first_key())?.class.parts()?;
+    pub(super) fn first_round(&mut self, task: CompactId, metadata: &Metadata) -> Option<Round> {
+        let KeyQueue { admitted, held, .. } = self.queue_of(metadata)?;
+        let start = Rank { class: Class::Priority(Reverse(metadata.priority), FIRST_ROUND), task };
+        let first = admitted.keys_from(start).take(1).chain(held.keys_from(start).take(1)).min()?;
+        let (priority, round) = first.class.parts()?;
         (priority.0 == metadata.priority).then_some(round)
+    }
+
+    /// Moves a task whose round has changed from the rank `before` to its new one.
+    pub(super) fn change_rank(&mut self, before: Rank, metadata: &Metadata) {
+        let Some(queue) = self.queue_of(metadata) else { return };
+        for tasks in [&mut queue.admitted, &mut queue.held] {
+            if let Some(limit) = tasks.remove(before) {
+                tasks.insert(metadata.rank_in_gate(before.task), limit);
+            }
+        }
+        self.changed.extend(metadata.profile.limit.iter().map(|limit| limit.key.clone()));
     }
 
     /// Adds a task that is entering its lane. Does nothing if the task has no limit or is known.
@@ -132,8 +146,8 @@ impl Gate {
         let queues = self.queues.entry(limit.key.clone()).or_default();
         let index = queues.iter().position(|queue| queue.is_for(lane)).unwrap_or_else(|| {
             queues.reserve_exact(1);
-            let (needs, is_fair) = (lane.needs.clone(), lane.is_fair);
-            queues.push(KeyQueue { needs, is_fair, ..KeyQueue::default() });
+            let (needs, fair_lane) = (lane.needs.clone(), lane.is_fair.then(|| Arc::clone(lane)));
+            queues.push(KeyQueue { needs, fair_lane, ..KeyQueue::default() });
             queues.len() - 1
         });
         let queue = &mut queues[index];
@@ -141,7 +155,9 @@ impl Gate {
             return;
         }
         queue.is_mixed |= queue.admitted.first().is_some_and(|(_, other)| other != limit);
-        queue.admitted.insert(metadata.rank(task), Arc::clone(limit));
+        let [ordinary, promoted] = ranks(task, metadata);
+        let rank = if metadata.is_promoted { promoted } else { ordinary };
+        queue.admitted.insert(rank, Arc::clone(limit));
         queue.ages.add((metadata.since, task));
         self.changed.insert(limit.key.clone());
     }
@@ -216,7 +232,13 @@ impl Backlog {
         }
         let mut lanes = BTreeSet::new();
         for (task, is_held) in moves {
-            let Some(metadata) = self.metadata(task).cloned() else { continue };
+            let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut) else {
+                continue;
+            };
+            if !is_held {
+                self.turns.on_admitted(metadata);
+            }
+            let metadata = metadata.clone();
             lanes.insert(Arc::clone(&metadata.profile.lane));
             if is_held {
                 if let Some(ready) = self.leave_lane(task, &metadata) {

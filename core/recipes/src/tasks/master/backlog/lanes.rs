@@ -5,11 +5,12 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU32;
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::FxBuildHasher;
 
+use super::turns::Round;
 use super::{Ready, size};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::model::isolation::TaskKind;
@@ -36,25 +37,14 @@ pub(super) enum Class {
     /// has a promoted task.
     Promoted,
     /// The priority, and the round in which the task's fairness key has its turn.
-    Priority(Reverse<i32>, NonZeroU32),
+    Priority(Reverse<i32>, Round),
 }
 
 impl Class {
     /// Returns the priority and the round, unless the task is promoted.
-    pub(super) fn parts(self) -> Option<(Reverse<i32>, NonZeroU32)> {
+    pub(super) fn parts(self) -> Option<(Reverse<i32>, Round)> {
         if let Class::Priority(priority, round) = self { Some((priority, round)) } else { None }
     }
-}
-
-/// The sort key of the tasks of different lanes, whose rounds are unrelated.
-///
-/// Within a priority, each lane with fairness keys runs one task of every key in its turn. All
-/// other lanes share a turn for one task, which is the oldest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Order {
-    /// The priority and the turn, or `None` for a promoted task.
-    place: Option<(Reverse<i32>, u64)>,
-    pub(crate) rank: Rank,
 }
 
 /// The maximum number of tasks at the front of a lane of retries that are considered for a free
@@ -65,6 +55,8 @@ const RETRY_LOOKAHEAD: usize = 32;
 /// because every pass visits every lane.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LaneKey {
+    /// A hash of `needs`, which decides most comparisons without reading a string.
+    pub(super) hash: u64,
     pub(crate) needs: Needs,
     /// Whether the tasks have a limit that the owner of the backlog cannot enforce.
     pub(super) needs_master: bool,
@@ -80,6 +72,7 @@ pub(crate) struct LaneKey {
 impl LaneKey {
     pub(super) fn of(Ready { head, limit, .. }: &Ready) -> LaneId {
         Arc::new(LaneKey {
+            hash: FxBuildHasher.hash_one(head.options.needs.as_slice()),
             needs: head.options.needs.clone(),
             needs_master: head.options.limit.is_some() && limit.is_none(),
             kind: TaskKind::of(head),
@@ -128,8 +121,6 @@ pub(super) struct Lane {
     pub(super) ages: PackedMap<(Moment, CompactId)>,
     /// The positions of the ability lists that can run the lane, while it is served.
     pub(super) groups: Vec<usize>,
-    /// The lane's place in the line, if it has fairness keys.
-    turn: u64,
 }
 
 impl Lane {
@@ -197,12 +188,6 @@ pub(super) struct Lanes {
     isolated: BTreeSet<LaneId>,
     /// The functions whose tasks must not be assigned.
     held: BTreeSet<String>,
-    /// The latest place in the line that has been given out.
-    last_turn: u64,
-    /// The number of served lanes with fairness keys.
-    fair_count: usize,
-    /// The place of the other lanes, for each ability list and priority, while that is not 0.
-    shared_turns: FxHashMap<(usize, Reverse<i32>), u64>,
 }
 
 fn groups_of(lane: &LaneId, abilities: &AbilitySets) -> Vec<usize> {
@@ -224,10 +209,8 @@ impl Lanes {
             let is_held = self.held.contains(id.needs.function());
             let groups = if is_held { Vec::new() } else { groups_of(id, &self.abilities) };
             self.index(id, &groups, |lanes| lanes.insert(Arc::clone(id)));
-            self.fair_count += usize::from(id.is_fair && !groups.is_empty());
             let lanes = if groups.is_empty() { &mut self.unserved } else { &mut self.served };
-            self.last_turn += 1;
-            lanes.insert(Arc::clone(id), Lane { groups, turn: self.last_turn, ..Lane::default() });
+            lanes.insert(Arc::clone(id), Lane { groups, ..Lane::default() });
         }
         match self.served.get_mut(id) {
             Some(lane) => (lane, true),
@@ -248,43 +231,17 @@ impl Lanes {
     }
 
     /// Returns the lanes that one of `groups` can run, and those of isolated attempts.
-    pub(super) fn of_groups(&self, groups: &[usize]) -> BTreeSet<&LaneId> {
-        groups.iter().flat_map(|group| &self.by_group[*group]).chain(&self.isolated).collect()
-    }
-
-    pub(super) fn order(&self, id: &LaneId, lane: &Lane, rank: Rank) -> Order {
-        let turn = |priority| {
-            let shared = |group: &usize| self.shared_turns.get(&(*group, priority)).copied();
-            let shared = lane.groups.iter().map(|group| shared(group).unwrap_or(0));
-            if id.is_fair { lane.turn } else { shared.min().unwrap_or(0) }
-        };
-        Order { place: rank.class.parts().map(|(priority, _)| (priority, turn(priority))), rank }
-    }
-
-    /// Sends a lane to the end of the line if its turn ends with its task of rank `taken`, which
-    /// must still be in the lane.
-    pub(super) fn on_taken(&mut self, id: &LaneId, taken: Rank) {
-        let Some((priority, round)) = taken.class.parts() else { return };
-        let Some(lane) = self.served.get_mut(id).filter(|_| self.fair_count > 0) else { return };
-        self.last_turn += 1;
-        if !id.is_fair {
-            let places = lane.groups.iter().map(|group| ((*group, priority), self.last_turn));
-            return self.shared_turns.extend(places);
-        }
-        let cached = lane.cached.keys().copied().find(|rank| *rank != taken);
-        let next = cached.into_iter().chain(lane.evicted.first_key()).min();
-        if next.and_then(|it| it.class.parts()).is_none_or(|it| it.1.get() / 2 != round.get() / 2) {
-            lane.turn = self.last_turn;
-        }
+    pub(super) fn of_groups(&self, groups: &[usize]) -> impl Iterator<Item = (&LaneId, &Lane)> {
+        let ids = groups.iter().flat_map(|group| &self.by_group[*group]).chain(&self.isolated);
+        let mut ids: Vec<_> = ids.collect();
+        ids.sort_unstable();
+        ids.dedup();
+        ids.into_iter().filter_map(|id| self.served.get_key_value(id))
     }
 
     pub(super) fn remove(&mut self, id: &LaneId) {
         if let Some(lane) = self.served.remove(id) {
             self.index(id, &lane.groups, |lanes| lanes.remove(id));
-            self.fair_count -= usize::from(id.is_fair);
-            if self.fair_count == 0 {
-                self.shared_turns.clear();
-            }
         }
         self.unserved.remove(id);
     }
@@ -320,8 +277,6 @@ impl Lanes {
             lane.groups = groups_of(id, abilities);
             self.index(id, &lane.groups, |lanes| lanes.insert(Arc::clone(id)));
         }
-        self.fair_count = served.keys().filter(|id| id.is_fair).count();
-        self.shared_turns.clear();
         self.served = served;
         freed
     }

@@ -1,18 +1,17 @@
 //! What the backlog stores for every waiting task.
 //!
 //! Any worker can become the master, so these types are kept small. A task takes 64 bytes here, and
-//! up to 56 more in the indexes of its lane, its limit key, its delay and its start deadline.
+//! up to 72 more in the indexes of its lane, its keys, its delay and its start deadline.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
-use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::lanes::{Class, LaneId, LaneKey, Rank};
-use super::turns::NO_ROUND;
+use super::turns::{NO_ROUND, PAST_ROUND, Round};
 use super::{MIN_WAIT_FOR_PROMOTION, Ready, size};
 use crate::tasks::record::compact::{CompactId, Moment};
 use crate::tasks::record::key_limit::KeyLimit;
@@ -78,7 +77,9 @@ pub(super) struct Metadata {
     pub(super) version: i32,
     pub(super) priority: i32,
     /// The round in which the task has its turn.
-    pub(super) round: NonZeroU32,
+    pub(super) round: Round,
+    /// The first round that had not begun when the task entered its lane.
+    pub(super) earliest_round: Round,
     size_units: u16,
     pub(super) is_promoted: bool,
     /// Whether the task has missed its start deadline, so that it must never enter a lane again.
@@ -112,6 +113,11 @@ impl Metadata {
         let has_waited = seen.is_none() && !ready.waited.is_zero();
         let due_since = if has_waited { ago(ready.age) } else { queued };
         let remaining = limit.saturating_sub(Duration::from_millis(ready.head.scheduling.waited));
+        let was_returned = ready.head.scheduling.turn > 0
+            && ready.due_time.is_none()
+            && ready.due_in.is_zero()
+            && !profile.lane.is_retry();
+        let round = if profile.lane.is_fair && was_returned { PAST_ROUND } else { NO_ROUND };
         Metadata {
             profile,
             queued,
@@ -121,18 +127,26 @@ impl Metadata {
             generation,
             version: ready.version,
             priority: ready.head.options.priority,
-            round: NO_ROUND,
+            round,
+            earliest_round: NO_ROUND,
             size_units: 0,
             is_promoted: false,
             has_expired: false,
         }
     }
 
+    /// Returns the task's rank in its lane.
     pub(super) fn rank(&self, task: CompactId) -> Rank {
         if self.is_promoted { Rank::promoted(task) } else { self.rank_by_priority(task) }
     }
 
     pub(super) fn rank_by_priority(&self, task: CompactId) -> Rank {
+        let round = self.round.max(self.earliest_round);
+        Rank { class: Class::Priority(Reverse(self.priority), round), task }
+    }
+
+    /// Returns the task's rank among those with its limit key, unless it is promoted.
+    pub(super) fn rank_in_gate(&self, task: CompactId) -> Rank {
         Rank { class: Class::Priority(Reverse(self.priority), self.round), task }
     }
 

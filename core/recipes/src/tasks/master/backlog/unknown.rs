@@ -66,6 +66,7 @@ mod tests {
         for needs in [&["typo()"][..], &["late()"], &["add()", "gpu"]] {
             let needs = needs.iter().map(|need| (*need).to_owned()).collect::<Vec<_>>().into();
             backlog.lanes.entry(&Arc::new(LaneKey {
+                hash: 0,
                 needs,
                 needs_master: false,
                 kind: TaskKind::New,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::limits::running;
 use super::*;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::needs::Needs;
@@ -24,6 +25,10 @@ impl Shop {
 
     /// Submits one task for each of `keys`, in which `-` stands for none.
     fn submit(&mut self, function: &str, keys: &str) {
+        self.submit_with(function, keys, |_| {});
+    }
+
+    fn submit_with(&mut self, function: &str, keys: &str, edit: impl Fn(&mut TaskHead)) {
         self.scheduler.is_paused = true;
         for key in keys.chars() {
             self.scheduler.submit(self.keys.len() as u32, |ready| {
@@ -31,6 +36,7 @@ impl Shop {
                 ready.head.options.fair = key.to_string().replace('-', "");
                 ready.head.options.limit.clone_from(&self.limit);
                 ready.limit.clone_from(&self.limit);
+                edit(&mut ready.head);
             });
             self.keys.push(key);
         }
@@ -61,7 +67,7 @@ fn keys_take_turns_with_each_other_and_with_the_tasks_without_one() {
     for capacity in [1, 9] {
         let mut shop = Shop::new(capacity);
         shop.submit("f", "---aaaabb");
-        assert_eq!(shop.run(9), "-ab-ab-aa", "with {capacity} slots");
+        assert_eq!(shop.run(9), "-a-ba-baa", "with {capacity} slots");
     }
 }
 
@@ -70,13 +76,12 @@ fn keys_take_turns_across_functions() {
     let mut shop = Shop::new(1);
     shop.submit("f", "aaabbb");
     shop.submit("g", "ccc");
-    assert_eq!(shop.run(9), "abcabcabc");
+    assert_eq!(shop.run(9), "acbacbacb");
 }
 
 #[test]
 fn new_key_waits_for_one_round_and_gets_no_credit_for_the_past() {
-    let limit = KeyLimit { key: "api".to_owned(), max_running: 1, ..KeyLimit::default() };
-    for (capacity, limit) in [(1, None), (9, Some(Arc::new(limit)))] {
+    for (capacity, limit) in [(1, None), (9, Some(running("api", 1)))] {
         let mut shop = Shop { limit, ..Shop::new(capacity) };
         shop.submit("f", "aaaaaaaa");
         assert_eq!(shop.run(4), "aaaa");
@@ -95,4 +100,66 @@ fn tasks_of_other_workers_do_not_use_the_turn_of_tasks_without_a_key() {
     shop.submit("f", "aaa---");
     shop.submit("h", "------");
     assert_eq!(shop.run(8).matches('a').count(), 2);
+}
+
+#[test]
+fn lanes_take_turns_under_a_shared_limit() {
+    let mut shop = Shop { limit: Some(running("api", 1)), ..Shop::new(9) };
+    shop.submit("f", "aaa---");
+    shop.submit("g", "bbb");
+    assert_eq!(shop.run(9), "-ab-ab-ab");
+}
+
+#[test]
+fn retry_under_a_shared_limit_gives_no_credit_to_a_new_key() {
+    let mut shop = Shop { limit: Some(running("api", 1)), ..Shop::new(9) };
+    shop.submit("f", "aaaaaaaaa");
+    shop.run(6);
+    shop.submit_with("f", "r", |head| head.history.failed_on = vec!["gone".to_owned()]);
+    shop.submit("f", "bbb");
+    assert_eq!(shop.run(7), "barbaba");
+}
+
+#[test]
+fn cancelled_tasks_use_no_turns() {
+    for limit in [None, Some(running("api", 1))] {
+        for cancelled in [[6, 7, 8], [8, 7, 6], [7, 8, 9], [9, 10, 11]] {
+            let mut shop = Shop { limit: limit.clone(), ..Shop::new(1) };
+            shop.submit("f", "aaaaaabbbbbb");
+            cancelled.iter().for_each(|number| shop.scheduler.backlog.remove(&task(*number)));
+            shop.submit("f", "b");
+            assert_eq!(shop.run(10), "ababababaa", "without {cancelled:?}");
+        }
+    }
+}
+
+#[test]
+fn key_that_has_waited_for_its_limit_does_not_shut_out_the_others() {
+    let mut shop = Shop { limit: Some(running("a", 1)), ..Shop::new(1) };
+    shop.submit("f", "aaaaaa");
+    shop.limit = None;
+    shop.submit("f", "bbbbbbbbb");
+    shop.scheduler.limiter.set_lingering("w", &["a".to_owned()]);
+    assert_eq!(shop.run(6), "bbbbbb");
+    shop.scheduler.limiter.set_lingering("w", &[]);
+    assert_eq!(shop.run(6), "aabaab");
+}
+
+#[test]
+fn urgent_tasks_do_not_use_the_turn_of_a_lower_priority() {
+    let mut shop = Shop::new(1);
+    shop.submit("f", "bbb---");
+    let pairs = (0..4).map(|_| {
+        shop.submit_with("f", "u", |head| head.options.priority = 1);
+        shop.run(2)
+    });
+    assert_eq!(pairs.collect::<String>(), "u-ubu-ub");
+}
+
+#[test]
+fn returned_task_does_not_wait_behind_the_backlog_of_its_key() {
+    let mut shop = Shop::new(1);
+    shop.submit("f", "aaa");
+    shop.submit_with("f", "a", |head| head.scheduling.turn = 1);
+    assert_eq!(shop.scheduler.assigned(), [3]);
 }
