@@ -19,6 +19,10 @@ use crate::tasks::record::{Limits, TaskHead, TaskId, WorkerHead};
 /// The longest time for which a retry waits for a busy worker that has not failed the task.
 pub(crate) const RETRY_PATIENCE: Duration = Duration::from_secs(30);
 
+/// The number of tasks that all workers together may prefetch. It keeps a master busy, and further
+/// tasks would only delay urgent ones, or wait until their workers return them.
+const MAX_PREFETCHED: u64 = 1_024;
+
 /// The parts of an assignment's header that the master needs while a worker holds the task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AssignmentTerms {
@@ -62,6 +66,8 @@ pub(crate) struct WorkerState {
     pub(crate) head: Option<WorkerHead>,
     /// The position of the worker's abilities among the distinct ones of all workers.
     pub(super) group: usize,
+    /// The number of tasks that the worker may hold beyond its capacity.
+    pub(super) prefetch: u32,
     /// The number of reads of the record that are in flight. The worker receives no tasks until
     /// they finish, because its capacity may have dropped.
     pub(crate) reads: u32,
@@ -107,9 +113,9 @@ impl WorkerState {
         (needs_own_process || slots.functions.contains(function)).then_some(slots.capacity as usize)
     }
 
-    /// Returns `false` if the worker would have no process for a task of `lane`.
-    fn has_process_for(&self, lane: &LaneId) -> bool {
-        let capacity = self.exclusive_capacity(lane.needs.function(), lane.needs_own_process);
+    /// Returns `false` if the worker would have no process for such a task.
+    fn has_process_for(&self, function: &str, needs_own_process: bool) -> bool {
+        let capacity = self.exclusive_capacity(function, needs_own_process);
         capacity.is_none_or(|capacity| self.exclusive.len() < capacity)
     }
 
@@ -125,7 +131,7 @@ impl WorkerState {
     fn limit(&self) -> u32 {
         match &self.head {
             Some(head) if head.capacity == 0 || self.has_free_slot() => head.capacity,
-            Some(head) => head.capacity.saturating_add(head.prefetch),
+            Some(head) => head.capacity.saturating_add(self.prefetch),
             None => 0,
         }
     }
@@ -185,13 +191,27 @@ pub(crate) struct Workers {
 impl Workers {
     /// Returns the groups in which a worker has room, in ascending order.
     pub(crate) fn groups_with_room(&self) -> Vec<usize> {
-        let mut groups = Vec::new();
-        for state in self.states.values().filter(|state| state.has_room()) {
-            if let Err(at) = groups.binary_search(&state.group) {
-                groups.insert(at, state.group);
-            }
-        }
+        let free = self.states.values().filter(|state| state.has_room());
+        let mut groups: Vec<_> = free.map(|state| state.group).collect();
+        groups.sort_unstable();
+        groups.dedup();
         groups
+    }
+
+    pub(crate) fn has_room(&self, worker: &str) -> bool {
+        self.states.get(worker).is_some_and(WorkerState::has_room)
+    }
+
+    /// Divides [`MAX_PREFETCHED`] in proportion to what the workers ask for, if that is more.
+    pub(crate) fn share_prefetch(&mut self) {
+        let wanted = |state: &WorkerState| {
+            let head = state.head.as_ref().filter(|head| head.capacity > 0);
+            head.map_or(0, |head| u64::from(head.prefetch))
+        };
+        let total = self.states.values().map(wanted).sum::<u64>().max(MAX_PREFETCHED);
+        for state in self.states.values_mut() {
+            state.prefetch = (wanted(state) * MAX_PREFETCHED).div_ceil(total) as u32;
+        }
     }
 
     /// Groups the workers by their abilities, and returns those of each group.
@@ -219,7 +239,12 @@ impl Workers {
         let Workers { states, reservations, awaits_slot } = self;
         let capable = states.iter().filter(|(_, state)| state.is_capable(lane, groups));
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
-        let capable = capable.map(|(id, state)| {
+        // A task that avoids no worker only needs to know whether a full one is healthy.
+        let needs_all = lane.is_retry() || !ready.head.scheduling.from.is_empty();
+        let healthy = capable.clone().find(|(_, state)| !state.throttle.is_failing(now));
+        let full = healthy.filter(|(_, state)| !needs_all && !state.has_room());
+        let capable = capable.filter(|(_, state)| needs_all || state.has_room());
+        let capable = full.into_iter().chain(capable).map(|(id, state)| {
             (id.as_str(), state.throttle.health(state.load(), now), (id.as_str(), state))
         });
         // Before a suspect starts next to other tasks, it may take an idle worker that it avoids.
@@ -227,7 +252,8 @@ impl Workers {
         // The tasks of a limit key start in order, so a waiting retry would hold back all others.
         let is_patient = waited < RETRY_PATIENCE && !is_overdue && ready.limit.is_none();
         let mut pool = acceptable(capable, &ready.head, is_patient);
-        pool.retain(|(_, (_, state))| state.has_process_for(lane));
+        let function = lane.needs.function();
+        pool.retain(|(_, (_, state))| state.has_process_for(function, lane.needs_own_process));
         if lane.is_isolated() {
             isolate(&mut pool, reservations, lane, now);
         } else {
@@ -242,7 +268,8 @@ impl Workers {
             *awaits_slot |= ready.payload.len() > MAX_PREFETCHED_PAYLOAD;
             pool.retain(|_| !*awaits_slot);
         }
-        let free = preferred(pool).filter_map(|(id, state)| state.as_load(id)).collect();
+        let mut free = Vec::with_capacity(pool.len());
+        free.extend(preferred(pool).filter_map(|(id, state)| state.as_load(id)));
         Eligible { free, may_change }
     }
 

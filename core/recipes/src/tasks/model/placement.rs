@@ -72,7 +72,8 @@ pub(crate) fn acceptable<'a, T>(
         _ if head.scheduling.from == id => Objection::Declined,
         _ => Objection::None,
     };
-    let mut pool: Vec<_> = workers.map(|(id, health, it)| (objection(id, health), it)).collect();
+    let mut pool = Vec::with_capacity(workers.size_hint().1.unwrap_or(0));
+    workers.for_each(|(id, health, it)| pool.push((objection(id, health), it)));
     let tolerated = if is_patient { Objection::Probe } else { Objection::FailedLast };
     let limit = weakest(&pool).max(tolerated);
     pool.retain(|(objection, _)| *objection <= limit);

@@ -91,6 +91,7 @@ impl Scheduler {
     /// lane, that lane is skipped and the other lanes continue.
     fn assign_ready(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
         self.workers.awaits_slot = false;
+        self.workers.share_prefetch();
         let mut free = self.workers.groups_with_room();
         if !free.is_empty() {
             self.backlog.promote(self.now);
@@ -127,10 +128,12 @@ impl Scheduler {
             let mut changed = BTreeSet::new();
             match self.find_worker(&lane, position, strategy, out) {
                 Match::Worker(worker) => {
-                    self.assign(&lane, position, worker, out);
+                    self.assign(&lane, position, &worker, out);
                     assigned += 1;
                     changed = self.apply_limits();
-                    free = self.workers.groups_with_room();
+                    if !self.workers.has_room(&worker) {
+                        free = self.workers.groups_with_room();
+                    }
                     if !free.is_empty() {
                         changed.extend(self.backlog.promote(self.now));
                     }
@@ -196,9 +199,9 @@ impl Scheduler {
         }
     }
 
-    fn assign(&mut self, lane: &LaneId, position: usize, worker: String, out: &mut Vec<Action>) {
+    fn assign(&mut self, lane: &LaneId, position: usize, worker: &str, out: &mut Vec<Action>) {
         self.workers.reservations.remove(lane);
-        let Some(state) = self.workers.states.get_mut(&worker) else { return };
+        let Some(state) = self.workers.states.get_mut(worker) else { return };
         let Some(mut ready) = self.backlog.take(lane, position) else { return };
         let supports = |flag: fn(&WorkerHead) -> bool| state.head.as_ref().is_some_and(flag);
         let function_limit = self.functions.limit(lane.needs.function());
@@ -216,7 +219,7 @@ impl Scheduler {
         state.occupy(&ready.task, &terms, self.now);
         state.pending.insert(ready.task.clone(), terms);
         let limits = ready.limit.iter().chain(function_limit);
-        let windows = self.limiter.acquire((&ready.task, generation), &worker, limits, self.now);
-        out.push(Action::Assign { worker, ready, windows });
+        let windows = self.limiter.acquire((&ready.task, generation), worker, limits, self.now);
+        out.push(Action::Assign { worker: worker.to_owned(), ready, windows });
     }
 }

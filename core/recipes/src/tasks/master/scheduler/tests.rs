@@ -130,6 +130,18 @@ fn assigns_oldest_tasks_first_up_to_worker_capacity() {
 }
 
 #[test]
+fn workers_share_the_limit_on_prefetched_tasks() {
+    let mut scheduler = scheduler(&[("a", 1), ("b", 1), ("c", 1)], 3_000);
+    for (worker, prefetch) in [("a", 1_024), ("b", 512), ("c", 512)] {
+        let head = WorkerHead { capacity: 1, prefetch, ..WorkerHead::default() };
+        scheduler.on_worker_read(worker, Some(head), &mut Vec::new());
+    }
+    while !scheduler.assignments().is_empty() {}
+    let loads = ["a", "b", "c"].map(|worker| scheduler.workers.states[worker].load());
+    assert_eq!(loads, [513, 257, 257]);
+}
+
+#[test]
 fn completion_frees_worker_capacity() {
     let mut scheduler = scheduler(&[("a", 1)], 2);
     let (_, worker, first) = scheduler.assignments().remove(0);
