@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use futures::future::{Either, FutureExt, try_join_all};
-use pinfold_client::ErrorCode::NoAuth;
+use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error, Stat};
 
 use crate::base::bulk::{self, window};
@@ -23,6 +23,9 @@ const FIRST_EXACT_PASS: u32 = 2;
 
 /// The maximum number of workers whose assignments are read concurrently.
 const MAX_IN_FLIGHT: usize = 64;
+
+/// The number of workers above which a search spends a round trip to avoid a request for each.
+const MAX_PROBED_SINGLY: usize = 8;
 
 /// The location of a task, with the data and stat of its znode.
 #[derive(Clone, Debug, PartialEq)]
@@ -107,6 +110,9 @@ pub(crate) async fn locate(
     let (mut workers, mut pass) = (Vec::new(), 0);
     loop {
         let is_exact = pass >= FIRST_EXACT_PASS;
+        if !is_exact && workers.len() > MAX_PROBED_SINGLY {
+            workers = possible_holders(client, layout, task, workers).await?;
+        }
         let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
         let waiting = read_record(client, layout.task(task), is_exact);
         let parents = client.get_children(&layout.assign());
@@ -132,6 +138,20 @@ pub(crate) async fn locate(
         listed.sort_unstable();
         (workers, pass) = (listed, pass.saturating_add(1));
     }
+}
+
+/// Returns those of `workers` that may have an assignment of `task`.
+async fn possible_holders(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+    workers: Vec<String>,
+) -> Result<Vec<String>, Error> {
+    let paths: Vec<_> = workers.iter().map(|worker| layout.assignment(worker, task)).collect();
+    // A `multiRead` cannot ask for a stat, but a listing also shows whether a znode exists.
+    let listed = workers.into_iter().zip(bulk::list_each(client, &paths).await?);
+    let holders = listed.filter(|(_, list)| !list.as_ref().is_err_and(|error| error.is(NoNode)));
+    Ok(holders.map(|(worker, _)| worker).collect())
 }
 
 /// Looks for a task among the assignments of `workers`, and then for its result or dead letter.

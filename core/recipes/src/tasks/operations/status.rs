@@ -7,7 +7,7 @@ mod selection;
 mod workflow;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::OnceLock;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::future::{FutureExt, try_join_all};
@@ -76,6 +76,17 @@ impl TaskStatus {
         let setback = head.history.last.map(|last| (last.cause, last.reason));
         let waits_for = WaitReason::obstacle(wait);
         TaskStatus { task, place, attempt: head.attempt, worker, setback, waits_for }
+    }
+}
+
+/// The worker that a session has last found able to run each function. Programs poll the status of
+/// a job, and in a routed fleet most other workers cannot run it.
+#[derive(Default)]
+struct CapableWorkers(Mutex<HashMap<String, String>>);
+
+impl CapableWorkers {
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -292,7 +303,12 @@ impl StateReader {
         let is_paused = paused.await?.is_some();
         let has_master = masters.await?.is_some_and(|stat| stat.num_children > 0);
         let mut ids = none_if_missing(ids.await)?.unwrap_or_default().0;
+        let capable = client.session_local::<CapableWorkers>();
+        let function = task.map_or("", |task| task.options.needs.function());
         ids.sort_unstable();
+        if let Some(Ok(at)) = capable.lock().get(function).map(|id| ids.binary_search(id)) {
+            ids.swap(0, at);
+        }
         let unread: Vec<_> = ids.iter().take(MAX_WORKERS_READ).map(String::as_str).collect();
         let (heads, mut workers, mut is_served) = (HeadReader::default(), Vec::new(), false);
         let (first, others) = unread.split_at(unread.len().min(1));
@@ -309,6 +325,7 @@ impl StateReader {
                     is_served = !is_paused
                         && head.capacity > 0
                         && head.supports_links(task.options.links.version());
+                    capable.lock().insert(function.to_owned(), (*id).to_owned());
                 }
                 workers.push(RegisteredWorker { head, is_paused, assigned: 0 });
             }

@@ -7,7 +7,9 @@ use pinfold_recipes::{
     WorkerEvent, WorkerOptions,
 };
 
-use crate::fixture::{Fixture, next_assignment, start_master, start_worker, wait_until_elected};
+use crate::fixture::{
+    Fixture, connect, next_assignment, start_master, start_worker, wait_until_elected,
+};
 
 const NO_NODE: i32 = -101;
 
@@ -157,4 +159,30 @@ async fn report_takes_an_unreadable_result_for_a_finished_input() {
     client.set_acl(&format!("{root}/results/{input}"), &acl, -1).await.unwrap();
     let report = queue.report().await.unwrap();
     assert_eq!((report.due, report.blocked), (1, 1));
+}
+
+#[tokio::test]
+async fn status_in_a_routed_fleet_does_not_read_every_registration() {
+    let fixture = Fixture::start();
+    let (root, client, proxy) = (fixture.root("fleet"), fixture.client().await, fixture.proxy());
+    let names: Vec<_> = (0..200).map(|number| format!("function-number-{number}")).collect();
+    let mut workers = Vec::new();
+    for number in 0..12 {
+        let options = WorkerOptions::new(format!("a{number}"), 1);
+        let options = options.with_functions(names.iter().map(String::as_str));
+        workers.push(Worker::start(&client, &root, options).await.unwrap());
+    }
+    let options = WorkerOptions::new("z", 1).with_functions(["rare"]);
+    let worker = Worker::start(&client, &root, options).await.unwrap();
+    let _master = start_master(&client, &root, "m").await;
+    let queue = TaskQueue::new(connect(proxy.address()).await, &root);
+    let batch = vec![(Bytes::new(), TaskOptions::new().name("rare")); 2];
+    let tasks = queue.submit_batch_with(batch).await.unwrap();
+    next_assignment(&worker).await;
+
+    assert_eq!(queue.status(&tasks[0]).await.unwrap().unwrap().worker, "z");
+    assert_eq!(queue.status(&tasks[1]).await.unwrap().unwrap().waits_for, "");
+    let before = proxy.replied_bytes();
+    assert_eq!(queue.status(&tasks[1]).await.unwrap().unwrap().waits_for, "");
+    assert!(proxy.replied_bytes() - before < names.concat().len());
 }

@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use pinfold_client::{Client, Error};
 
-use crate::base::bulk;
+use crate::base::bulk::{self, HeadReader, window};
 use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
@@ -15,8 +15,8 @@ use crate::tasks::record::TaskHead;
 use crate::tasks::record::key_limit::CountedLimit;
 use crate::tasks::record::window::WindowRecord;
 
-/// The number of assignments that are read at once.
-const ASSIGNMENTS_PER_BATCH: usize = 32;
+/// The number of workers whose assignments are read at once.
+const WORKERS_PER_BATCH: usize = 8;
 
 /// Reads the usage of a limit's key. `workers` holds the registrations of the live workers.
 pub(super) async fn read_usage(
@@ -40,11 +40,16 @@ pub(super) async fn read_usage(
     for key in workers.iter().flat_map(|worker| &worker.head.lingering) {
         usage.running += u32::from(counts(key));
     }
-    for paths in list_assignments(client, layout).await?.chunks(ASSIGNMENTS_PER_BATCH) {
+    let heads = HeadReader::default();
+    let read = async |parent: &str, names: &[String]| {
+        heads.read(client, parent, &Vec::from_iter(names.iter().map(String::as_str))).await
+    };
+    for lists in list_assignments(client, layout).await?.chunks(window(client, WORKERS_PER_BATCH)) {
         if usage.exhausts(limit) {
             break;
         }
-        for read in join_all(paths.iter().map(|path| bulk::get(client, path))).await {
+        let reads: Vec<_> = lists.iter().map(|(parent, names)| read(parent, names)).collect();
+        for read in join_all(reads).await.into_iter().flatten() {
             let record = none_if_unreadable(read)?.and_then(|(data, _)| decode(&data).ok());
             let keys = record.map(|(head, _): (TaskHead, _)| head.limit_keys()).unwrap_or_default();
             usage.running += u32::from(keys.iter().flatten().any(counts));
@@ -53,18 +58,22 @@ pub(super) async fn read_usage(
     Ok(usage)
 }
 
-/// Returns the paths of up to `MAX_ASSIGNMENTS_READ` assignments.
-async fn list_assignments(client: &Client, layout: &Layout) -> Result<Vec<String>, Error> {
+/// Returns the names of up to `MAX_ASSIGNMENTS_READ` assignments, by the path of their parent.
+async fn list_assignments(
+    client: &Client,
+    layout: &Layout,
+) -> Result<Vec<(String, Vec<String>)>, Error> {
     let workers = none_if_unreadable(client.get_children(&layout.assign()).await)?;
     let workers = workers.unwrap_or_default().0;
     let parents: Vec<_> =
         workers.iter().take(MAX_WORKERS_READ).map(|worker| layout.assignments(worker)).collect();
-    let listings = join_all(parents.iter().map(|parent| client.get_children(parent))).await;
-    let mut paths = Vec::new();
-    for (parent, listing) in parents.iter().zip(listings) {
-        let names = none_if_unreadable(listing)?.unwrap_or_default().0;
-        let room = MAX_ASSIGNMENTS_READ - paths.len();
-        paths.extend(names.iter().take(room).map(|name| format!("{parent}/{name}")));
+    let listings = bulk::list_each(client, &parents).await?;
+    let (mut lists, mut room) = (Vec::new(), MAX_ASSIGNMENTS_READ);
+    for (parent, listing) in parents.into_iter().zip(listings) {
+        let mut names = none_if_unreadable(listing)?.unwrap_or_default();
+        names.truncate(room);
+        room -= names.len();
+        lists.extend((!names.is_empty()).then_some((parent, names)));
     }
-    Ok(paths)
+    Ok(lists)
 }
