@@ -110,3 +110,21 @@ async fn estimate_finds_due_jobs_between_delayed_ones() {
     assert_eq!(counts["is_estimate"], true);
     assert!((800..=1_200).contains(&counts["waiting"].as_u64().unwrap()), "{counts}");
 }
+
+#[tokio::test]
+async fn estimate_finds_the_newest_due_jobs_and_those_of_regular_batches() {
+    let fixture = Fixture::start();
+    let client = fixture.client().await;
+    type IsDue = fn(usize) -> bool;
+    let patterns: [(IsDue, _); 2] =
+        [(|at| at >= 20_450, 30..=30), (|at| at % 128 >= 64, 8_000..=12_500)];
+    for (number, (is_due, expected)) in patterns.into_iter().enumerate() {
+        let queue = TaskQueue::new(client.clone(), &fixture.root(&format!("queue-{number}")));
+        let delay = |at| Duration::from_secs(if is_due(at) { 0 } else { 3_600 });
+        let jobs = (0..20_480).map(|at| (Bytes::new(), TaskOptions::new().delay(delay(at))));
+        queue.submit_batch_with(jobs.collect()).await.unwrap();
+        let counts = JobReader::open(&queue).await.unwrap().counts().await.unwrap();
+        let counts = serde_json::json!(counts);
+        assert!(expected.contains(&counts["waiting"].as_u64().unwrap()), "{counts}");
+    }
+}

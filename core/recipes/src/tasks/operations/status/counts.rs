@@ -1,6 +1,7 @@
 //! Lists the records of a queue through a client, and counts them by state.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use pinfold_client::Error;
 
@@ -17,6 +18,9 @@ const SAMPLE_SIZE: usize = 10_000;
 /// minimum.
 const MAX_PARTS: usize = 256;
 const MIN_PART_LEN: usize = 128;
+/// The number of records at the end of a listing that are all read. On a queue whose workers keep
+/// up, the due tasks are the newest ones.
+const NEWEST_LEN: usize = 2_048;
 
 /// The number of tasks in each state.
 #[derive(Debug)]
@@ -49,7 +53,7 @@ impl StateReader {
     }
 
     /// Adds the tasks in `place` to `counts`. If there are too many, each part of their listing is
-    /// estimated from its first ones, because neighbouring tasks tend to be in the same state.
+    /// estimated from a run of its tasks, because neighbouring tasks tend to be in the same state.
     pub(crate) async fn count(
         &self,
         place: TaskState,
@@ -59,11 +63,15 @@ impl StateReader {
         let mut listing = Listing::ascending(place.parent(&self.layout), FULL_PAGE);
         let mut reader = Scan::new(&self.client, &self.layout, &[place]).without_payloads();
         let (batch_len, mut bytes_left) = (window(&self.client, 2 * MAX_IN_FLIGHT), 0);
+        let mut listed = 0;
         while let Some(page) = listing.next_ids(&self.client).await? {
             let stored = (listing.stat().num_children.unsigned_abs() as usize).max(page.len());
             for part in page.chunks((stored / MAX_PARTS).max(MIN_PART_LEN)) {
                 let share = |total: usize| (total * part.len()).div_ceil(stored);
-                let sampled = part.iter().take(share(SAMPLE_SIZE));
+                listed += part.len();
+                let is_newest = listed + NEWEST_LEN > stored;
+                let len = if is_newest { part.len() } else { share(SAMPLE_SIZE).min(part.len()) };
+                let sampled = part.iter().skip(sample_offset(listed, part.len(), len)).take(len);
                 let sampled: Vec<_> =
                     sampled.map(|id| (id.clone(), (place, String::new()))).collect();
                 let (mut read, mut sample) = (0, BTreeMap::<_, u64>::new());
@@ -86,6 +94,15 @@ impl StateReader {
         }
         Ok(())
     }
+}
+
+/// Returns where a sample of `len` tasks begins, in the part of a listing that ends at `end`.
+///
+/// A fixed offset could miss a state in every part if the tasks were submitted in regular batches.
+/// The first part is sampled from its start, which usually has the longest-waiting task.
+fn sample_offset(end: usize, part_len: usize, len: usize) -> usize {
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(end) as usize;
+    if end == part_len { 0 } else { hash % (part_len - len + 1) }
 }
 
 impl StateCounts {
