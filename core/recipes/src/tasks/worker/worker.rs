@@ -103,6 +103,7 @@ impl Worker {
             demand: demand_rx,
             published: published_tx,
             owns_pause_marker: AtomicBool::new(false),
+            has_own_master: is_for_app,
         };
         let host = Arc::new(HostHandle { layout, id, events, held_tasks, settlements, current });
         if is_for_app {

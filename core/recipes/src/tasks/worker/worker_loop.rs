@@ -19,7 +19,7 @@ use pinfold_client::ErrorKind::{Closed, Protocol};
 use pinfold_client::{Client, Error, MultiOp, SessionState};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 use crate::base::bulk::{self, window};
 use crate::base::events::EventQueue;
@@ -41,9 +41,9 @@ use crate::tasks::worker::pause_marker;
 use crate::tasks::worker::settler::Settlements;
 use crate::tasks::worker::table::TaskTable;
 
-/// The delay before warning that no master is running. Workers and masters can start in any order,
-/// so the master may need a moment.
-const MASTER_CHECK_DELAY: Duration = Duration::from_secs(3);
+/// The interval between two checks for a master. Workers and masters can start in any order, so the
+/// master may need a moment.
+const MASTER_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The maximum number of tasks that a stopping worker returns concurrently.
 const MAX_RETURNS_IN_FLIGHT: usize = 128;
@@ -92,6 +92,8 @@ pub(crate) struct WorkerLoop {
     pub(crate) published: watch::Sender<Demand>,
     /// Whether the worker has a generated ID and is paused. See `pause_marker`.
     pub(crate) owns_pause_marker: AtomicBool,
+    /// Whether the worker's process is a master candidate too, as that of an App is.
+    pub(crate) has_own_master: bool,
 }
 
 /// The settings that determine whether the worker asks the master for new tasks.
@@ -182,7 +184,7 @@ impl WorkerLoop {
                 () = self.publish_demand(&registration) => {
                     break self.shut_down(&mut registration).await;
                 }
-                never = self.warn_if_no_master() => match never {},
+                never = self.warn_if_no_master(), if !self.has_own_master => match never {},
                 never = self.settle_interrupted() => match never {},
             };
             let (reason, failed) = failed;
@@ -210,40 +212,24 @@ impl WorkerLoop {
         }
     }
 
-    /// Logs a warning each time the queue has been without a master for a moment.
+    /// Logs a warning each time the queue has been without a master in two checks in a row. A watch
+    /// would wake every worker whenever a candidate joins or leaves.
     async fn warn_if_no_master(&self) -> Infallible {
         let (client, parent) = (&self.client, self.layout.master());
-        let mut has_warned = false;
-        while let Ok((candidates, _)) =
-            retry_on_disconnect(client, || client.get_children(&parent)).await
-        {
-            // Each App's worker is a candidate too, so no two of them watch the same one.
-            let sequence = |name: &&String| name.rsplit('-').next().map(str::to_owned);
-            if let Some(newest) = candidates.iter().max_by_key(sequence) {
-                let path = format!("{parent}/{newest}");
-                match retry_on_disconnect(client, || client.exists_watch(&path)).await {
-                    Ok((Some(_), mut changed)) => drop(changed.next().await),
-                    Ok((None, _)) => {}
-                    Err(_) => break,
+        let mut failed_checks = 0_u64;
+        while let Ok(stat) = retry_on_disconnect(client, || client.exists(&parent)).await {
+            if stat.is_some_and(|stat| stat.num_children > 0) {
+                failed_checks = 0;
+            } else if *self.held_tasks.usable.borrow() > 0 {
+                // A worker that accepts no tasks, for example while it stops, needs no master.
+                failed_checks += 1;
+                if failed_checks == 2 {
+                    let (worker, root) = (&self.options.id, self.layout.root());
+                    let effect = "this worker receives no tasks";
+                    tracing::warn!(worker, root, "no master is running; {effect}");
                 }
-                has_warned = false;
-                continue;
             }
-            let watched = retry_on_disconnect(client, || client.get_children_watch(&parent));
-            let Ok((candidates, _, mut changed)) = watched.await else { break };
-            // A worker that accepts no tasks, for example while it stops, needs no master.
-            let is_idle = || *self.held_tasks.usable.borrow() == 0;
-            if !candidates.is_empty()
-                || timeout(MASTER_CHECK_DELAY, changed.next()).await.is_ok()
-                || is_idle()
-            {
-                continue;
-            }
-            if !std::mem::replace(&mut has_warned, true) {
-                let (worker, root) = (&self.options.id, self.layout.root());
-                tracing::warn!(worker, root, "no master is running; this worker receives no tasks");
-            }
-            changed.next().await;
+            sleep(MASTER_CHECK_INTERVAL).await;
         }
         std::future::pending().await
     }
