@@ -1,5 +1,7 @@
 //! Starts one child under a guard, exchanges messages with it, and reports its end.
 
+mod socket;
+
 use std::ffi::OsString;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -10,7 +12,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use pinfold_system::monotonic_time;
-use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd, ioctl_fionread};
+use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process_group, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -18,6 +20,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::mpsc::{Sender, UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, timeout};
 
+use self::socket::{ChildSocket, Transfer};
 use super::pool::{ChildExit, ChildId};
 use super::protocol::{ChildMessage, SupervisorMessage};
 use crate::commands::{clone_stdio, self_exe, send_streams};
@@ -86,6 +89,7 @@ enum ProcessRequest {
     /// Sends the guard a deadline, in milliseconds on the monotonic clock.
     KillAt(u64),
     CatchUp,
+    DeferReads,
     Close,
     Kill,
 }
@@ -142,6 +146,11 @@ impl ProcessHandle {
         let _ = self.requests.send(ProcessRequest::CatchUp);
     }
 
+    /// Lets the child's next messages accumulate for a moment.
+    pub(super) fn defer_reads(&self) {
+        let _ = self.requests.send(ProcessRequest::DeferReads);
+    }
+
     /// Closes the child's socket, which asks it to exit.
     pub(super) fn close(&self) {
         let _ = self.requests.send(ProcessRequest::Close);
@@ -151,6 +160,10 @@ impl ProcessHandle {
     pub(super) fn kill(&self) {
         let _ = self.requests.send(ProcessRequest::Kill);
     }
+}
+
+fn unreadable(error: io::Error) -> String {
+    format!("cannot be read: {error}")
 }
 
 struct Process {
@@ -165,9 +178,8 @@ struct Process {
     streams: Option<[OwnedFd; 3]>,
     /// The child's process ID, which is also the ID of its process group.
     child: Option<Pid>,
-    socket: UnixStream,
-    input: BytesMut,
-    /// The number of bytes at the start of `input` that contain no newline.
+    socket: ChildSocket,
+    /// The number of bytes at the start of the socket's input that contain no newline.
     scanned: usize,
     has_sent: bool,
 }
@@ -194,7 +206,6 @@ impl Process {
         let streams = [child_end.into(), stdout, stderr];
         send_streams(&control, &streams)?;
         control.set_nonblocking(true)?;
-        socket.set_nonblocking(true)?;
         Ok(Process {
             id,
             events,
@@ -203,8 +214,7 @@ impl Process {
             control_input: BytesMut::new(),
             streams: Some(streams),
             child: None,
-            socket: UnixStream::from_std(socket)?,
-            input: BytesMut::new(),
+            socket: ChildSocket::new(socket)?,
             scanned: 0,
             has_sent: false,
         })
@@ -227,20 +237,10 @@ impl Process {
         exit
     }
 
-    /// Reports the messages that are in the socket now. The runtime may not have noticed them yet,
-    /// so this reads from the descriptor itself.
+    /// Reports the messages that are in the socket now.
     async fn catch_up(&mut self) -> Result<(), String> {
-        let queued =
-            ioctl_fionread(&self.socket).map_err(|error| format!("cannot be read: {error}"));
-        let (mut unread, mut chunk) = (queued?, [0; 4_096]);
-        while unread > 0
-            && let Ok(length @ 1..) = rustix::io::read(&self.socket, &mut chunk)
-        {
-            unread = unread.saturating_sub(length as u64);
-            self.input.extend_from_slice(&chunk[..length]);
-            self.deliver().await?;
-        }
-        Ok(())
+        self.socket.read_queued().map_err(unreadable)?;
+        self.deliver().await
     }
 
     /// Exchanges messages until the child exits or must be killed.
@@ -248,10 +248,8 @@ impl Process {
         &mut self,
         requests: &mut UnboundedReceiver<ProcessRequest>,
     ) -> Result<ChildExit, String> {
-        let (mut output, mut closed_at, mut is_closing) = (BytesMut::new(), None, false);
+        let (mut closed_at, mut is_closing) = (None, false);
         loop {
-            self.input.reserve(8_192);
-            let (mut reader, mut writer) = self.socket.split();
             let exit_deadline = async {
                 // The pool limits the time of a child that it has asked to exit.
                 match closed_at.filter(|_| !is_closing) {
@@ -262,7 +260,10 @@ impl Process {
             tokio::select! {
                 biased;
                 request = requests.recv() => match request {
-                    Some(ProcessRequest::Send(line)) => output.extend_from_slice(&line),
+                    Some(ProcessRequest::Send(line)) => self.socket.output.extend_from_slice(&line),
+                    Some(ProcessRequest::DeferReads) => {
+                        self.socket.defer_reads().map_err(unreadable)?;
+                    }
                     // The write only fails if the guard has died or is frozen itself.
                     Some(ProcessRequest::KillAt(ms)) => {
                         let _ = rustix::io::write(&self.control, &ms.to_ne_bytes());
@@ -274,18 +275,12 @@ impl Process {
                     }
                     Some(ProcessRequest::Close) => {
                         is_closing = true;
-                        drop(writer.shutdown().await);
+                        drop(self.socket.shut_down());
                     }
                     Some(ProcessRequest::Kill) | None => {
                         return Ok(ChildExit::Signal(Signal::KILL.as_raw()));
                     }
                 },
-                written = writer.write_buf(&mut output), if !output.is_empty() => {
-                    // If the child has died, the guard is about to report how.
-                    if written.is_err() {
-                        output.clear();
-                    }
-                }
                 read = self.control.read_buf(&mut self.control_input) => {
                     if !matches!(read, Ok(1..)) {
                         return Err("lost its guard process".to_owned());
@@ -294,9 +289,9 @@ impl Process {
                         return Ok(exit);
                     }
                 }
-                read = reader.read_buf(&mut self.input), if closed_at.is_none() => match read {
-                    Ok(1..) => self.deliver().await?,
-                    _ => closed_at = Some(Instant::now()),
+                transfer = self.socket.transfer() => match transfer.map_err(unreadable)? {
+                    Transfer::Read => self.deliver().await?,
+                    Transfer::Closed => closed_at = Some(Instant::now()),
                 },
                 () = exit_deadline => return Err("closed its socket, descriptor 3".to_owned()),
             }
@@ -328,13 +323,13 @@ impl Process {
 
     /// Parses and reports the complete messages in the input.
     async fn deliver(&mut self) -> Result<(), String> {
-        while let Some(end) = self.input[self.scanned..].iter().position(|byte| *byte == b'\n') {
-            let line = self.input.split_to(std::mem::take(&mut self.scanned) + end + 1);
+        while let Some(end) = memchr::memchr(b'\n', &self.socket.input[self.scanned..]) {
+            let line = self.socket.input.split_to(std::mem::take(&mut self.scanned) + end + 1);
             let is_first = !std::mem::replace(&mut self.has_sent, true);
             self.emit(ProcessEvent::Message(ChildMessage::parse(&line, is_first)?)).await;
         }
-        self.scanned = self.input.len();
-        match self.input.len() > MAX_MESSAGE_BYTES {
+        self.scanned = self.socket.input.len();
+        match self.socket.input.len() > MAX_MESSAGE_BYTES {
             true => Err(format!("sent a result of more than {} MiB", MAX_MESSAGE_BYTES >> 20)),
             false => Ok(()),
         }

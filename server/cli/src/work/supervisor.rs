@@ -35,6 +35,8 @@ use crate::output::log_details;
 const MAX_QUEUED_EVENTS: usize = 1_024;
 /// The number of waiting events that the loop handles before it turns to its other work.
 const EVENTS_PER_PLAN: usize = 256;
+/// If a busy child has sent fewer events than this at once, its next ones are read together.
+const MIN_EVENTS_PER_READ: usize = 8;
 /// The shortest time to wait for outcomes to be recorded after the last child has exited.
 const MIN_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a handler has for its clean-up if another worker may already have its task.
@@ -171,7 +173,7 @@ impl<'a> Supervisor<'a> {
                     self.children.get(&child).inspect(|it| it.handle.send(&query));
                 }
                 1.. = self.events.1.recv_many(&mut events, EVENTS_PER_PLAN) => {
-                    events.drain(..).for_each(|(child, event)| self.on_process_event(child, event));
+                    self.on_process_events(&mut events);
                 }
             }
         }
@@ -272,6 +274,16 @@ impl<'a> Supervisor<'a> {
                 self.has_worker_stopped = true;
                 self.pool.stop(PoolEnd::Stopped, now);
             }
+        }
+    }
+
+    fn on_process_events(&mut self, events: &mut Vec<(ChildId, ProcessEvent)>) {
+        let batches = events.chunk_by(|one, next| one.0 == next.0);
+        let small = batches.filter(|batch| batch.len() < MIN_EVENTS_PER_READ);
+        let senders: Vec<_> = small.map(|batch| batch[0].0).collect();
+        events.drain(..).for_each(|(child, event)| self.on_process_event(child, event));
+        for id in senders.into_iter().filter(|id| self.pool.has_long_queue(*id)) {
+            self.children.get(&id).inspect(|it| it.handle.defer_reads());
         }
     }
 

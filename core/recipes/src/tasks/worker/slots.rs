@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
 use crate::tasks::record::{LimitKeys, TaskId};
@@ -34,6 +35,8 @@ enum Occupant {
 pub(crate) struct Slots {
     capacity: usize,
     taken: BTreeMap<AssignmentKey, Occupant>,
+    /// The fencing tokens of the tasks that wait in another process for their handlers' calls.
+    queued: FxHashSet<i64>,
     /// The limit keys of each revoked handler.
     limit_keys: BTreeMap<AssignmentKey, LimitKeys>,
     /// For each revoked handler, the time since which a later attempt of its task has waited.
@@ -49,6 +52,7 @@ impl Slots {
         Slots {
             capacity: capacity as usize,
             taken: BTreeMap::new(),
+            queued: FxHashSet::default(),
             limit_keys: BTreeMap::new(),
             awaited_since: BTreeMap::new(),
             lingering_handlers: 0,
@@ -79,9 +83,16 @@ impl Slots {
         self.taken.get(key) == Some(&Occupant::LingeringHandler)
     }
 
-    /// Returns the task in each slot.
-    pub(crate) fn tasks(&self) -> impl Iterator<Item = &TaskId> {
-        self.taken.keys().map(|(_, task)| task)
+    /// Returns the number of tasks that wait in another process.
+    pub(crate) fn queued(&self) -> u32 {
+        self.queued.len() as u32
+    }
+
+    pub(crate) fn set_queued(&mut self, token: i64, is_queued: bool) {
+        match is_queued {
+            true => self.queued.insert(token),
+            false => self.queued.remove(&token),
+        };
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -133,6 +144,7 @@ impl Slots {
     pub(crate) fn revoke(&mut self, key: &AssignmentKey, limit_keys: LimitKeys, now: Instant) {
         if let Some(occupant @ Occupant::Handler) = self.taken.get_mut(key) {
             *occupant = Occupant::RevokedHandler(now);
+            self.queued.remove(&key.0);
             self.awaited_since.insert(key.clone(), None);
             self.limit_keys.insert(key.clone(), limit_keys);
         }
@@ -172,6 +184,7 @@ impl Slots {
     }
 
     pub(crate) fn free(&mut self, key: &AssignmentKey) {
+        self.queued.remove(&key.0);
         self.limit_keys.remove(key);
         self.awaited_since.remove(key);
         if self.taken.remove(key) == Some(Occupant::LingeringHandler) {

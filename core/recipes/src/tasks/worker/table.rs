@@ -390,7 +390,7 @@ impl TaskTable {
         let has_room = self.slots.has_room()
             || (self.slots.has_room_with(self.queue_length()) && self.runs_at_once(&key.1))
             // One process can be idle while tasks wait in another.
-            || self.slots.has_room_with(self.queued());
+            || (self.queue_room > 0 && self.slots.has_room_with(self.slots.queued()));
         has_room.then(|| self.offer(key))?.map(Entry::assignment)
     }
 

@@ -99,6 +99,12 @@ impl Pool {
             && self.settings.max_memory.is_none()
     }
 
+    /// Returns `true` if so many tasks wait in a child that it needs no attention for a moment.
+    pub(in crate::work) fn has_long_queue(&self, id: ChildId) -> bool {
+        let slots = self.children.get(&id).into_iter().flat_map(|child| child.slots.iter().rev());
+        slots.take_while(|slot| slot.take_back_at.is_some()).nth(QUEUE_LENGTH / 2).is_some()
+    }
+
     /// Moves the offer at `index` into a child.
     fn place(&mut self, index: usize, id: ChildId, now: Instant) {
         let Some(child) = self.children.get_mut(&id) else { return };

@@ -109,12 +109,6 @@ impl TaskTable {
         self.queue_room.min(self.prefetch.depth() / 2)
     }
 
-    /// Returns the number of tasks that wait in the host's processes.
-    pub(super) fn queued(&self) -> u32 {
-        let tasks = self.slots.tasks().take_while(|_| self.queue_room > 0);
-        tasks.filter(|task| self.entries.get(*task).is_some_and(|it| it.is_queued)).count() as u32
-    }
-
     /// Returns `true` if a task needs neither a start record nor any input before it runs.
     pub(crate) fn runs_at_once(&self, task: &TaskId) -> bool {
         let has_no_inputs = |entry: &Entry| matches!(entry.inputs, Inputs::Ready(None));
@@ -129,6 +123,7 @@ impl TaskTable {
         }
         self.advance(task, Stage::Running).into_iter().for_each(|entry| entry.is_queued = true);
         self.slots.start((*token, task.clone()));
+        self.slots.set_queued(*token, true);
         self.is_watched = true;
         true
     }
@@ -137,6 +132,7 @@ impl TaskTable {
     pub(crate) fn on_called(&mut self, Assignment { task, token, .. }: &Assignment) {
         if let Some(entry) = self.entries.get_mut(task).filter(|it| it.is_open(Some(*token))) {
             (entry.is_queued, entry.since) = (false, Instant::now());
+            self.slots.set_queued(*token, false);
         }
     }
 }

@@ -67,8 +67,10 @@ fn revoking_a_waiting_task_spares_the_running_one() {
 #[test]
 fn queue_is_bounded_and_closes_behind_a_slow_task() {
     let mut scene = with_waiting_task();
+    assert!(!scene.pool.has_long_queue(1));
     let sent = (3..100).flat_map(|task| scene.offer(task, "sync", ordinary())).count();
     assert_eq!(sent + 1, QUEUE_LENGTH);
+    assert!(scene.pool.has_long_queue(1));
     let mut scene = with_waiting_task();
     scene.wait(MAX_SILENCE);
     assert_eq!(scene.offer(3, "sync", ordinary()), NOTHING);
