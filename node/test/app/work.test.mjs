@@ -189,6 +189,25 @@ test("the web example shows the progress and the result of a report", async (t) 
   assert.deepEqual(result, { rows: 3, total: 14 });
 });
 
+test("frequent operations do not hide where a handler was", async (t) => {
+  const root = `/busy-stacks-${process.pid}`;
+  const dir = project({
+    "tasks.js": `
+      const app = new (require("pinfold").App)("${root}");
+      const never = new Promise(() => {});
+      function listen() { require("node:net").createServer().listen("socket"); return never; }
+      app.task("wait", () => {
+        for (let count = 0; count < 5_000; count++) clearTimeout(setTimeout(() => {}, 1));
+        return listen();
+      });`,
+  });
+  const app = new App(root, { hosts });
+  t.after(() => app.close());
+  const job = await app.remote("wait", { maxAttempts: 1, timeLimitMs: 2_000 }).submit();
+  start(t, dir, program, ["work", "tasks", "--processes", "1"]);
+  await assert.rejects(job.result(), { cause: "deadline", trace: /last .* started\n +at listen/ });
+});
+
 test("a time limit records where the handler was", async (t) => {
   const root = `/stacks-${process.pid}`;
   const dir = project({

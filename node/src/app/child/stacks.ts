@@ -14,7 +14,9 @@ const SKIPPED = new Set(["PROMISE", "TickObject", "Microtask", "Immediate"]);
 const MAX_OPERATIONS = 16;
 const MAX_FRAMES = 30;
 /**
- * A capture takes about 10 µs, so the process may make one per millisecond, or this many at once.
+ * A capture takes about 10 µs, so the process makes about one per millisecond. Each task has an
+ * equal share for each type of operation, so that frequent operations do not hide rare ones, and
+ * can save up this many captures.
  */
 const MAX_CAPTURE_BURST = 100;
 /** A timer of this length is always captured, because a handler that sets it is not busy. */
@@ -44,8 +46,8 @@ export class Stacks {
   #watchdog: Watchdog | undefined;
   #deadline = Infinity;
   #updatedAt = 0;
-  /** The time up to which captures have used their allowance. */
-  #capturedUntil = -Infinity;
+  /** The time up to which each share of the captures is used, by type and task. */
+  readonly #capturedUntil = new Map<string, number>();
 
   /** `report` receives the stack of each run that is overdue while the event loop is blocked. */
   constructor(currentRun: () => number | undefined, report: (run: number, trace: string) => void) {
@@ -93,7 +95,9 @@ export class Stacks {
       const limited = this.#runs.get(this.#currentRun() ?? -1);
       if (!limited) return;
       const isLong = type === "Timeout" && Object(resource)._idleTimeout >= LONG_TIMER_MS;
-      limited.hasSkipped = !isLong && !this.#mayCapture();
+      const { attempt, name } = limited.start;
+      // Retries are rare, and the last attempt provides the stack of a failed job.
+      limited.hasSkipped = !isLong && attempt === 1 && !this.#mayCapture(`${type} ${name}`);
       if (limited.hasSkipped) return;
       if (limited.operations.push(capture()) > MAX_OPERATIONS) limited.operations.shift();
     };
@@ -112,10 +116,11 @@ export class Stacks {
     });
   }
 
-  #mayCapture(): boolean {
-    const now = performance.now();
-    if (this.#capturedUntil > now) return false;
-    this.#capturedUntil = Math.max(this.#capturedUntil, now - MAX_CAPTURE_BURST) + 1;
+  #mayCapture(share: string): boolean {
+    const [now, until] = [performance.now(), this.#capturedUntil.get(share) ?? -Infinity];
+    if (until > now) return false;
+    const interval = this.#capturedUntil.size + 1;
+    this.#capturedUntil.set(share, Math.max(until, now - MAX_CAPTURE_BURST * interval) + interval);
     return true;
   }
 
