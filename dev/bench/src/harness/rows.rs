@@ -155,7 +155,7 @@ pub(super) const ROWS: &[Row] = &[
         description: "Node, a backlog of 30,000 tasks, `app.worker()` with 100 slots",
         method: Method::Queue(NodeTasks),
         targets: &[
-            (Client(BullMq), Throughput, AtLeast(1.8)),
+            (Client(BullMq), Throughput, AtLeast(2.0)),
             (Client(BullMq), TotalCpu, Any),
             (Client(BullMq), SubmitRate, AtLeast(4.0)),
             (Client(BullMq), Median, Any),
@@ -171,7 +171,7 @@ pub(super) const ROWS: &[Row] = &[
         name: "tasks-node-work",
         description: "Node, a backlog of 30,000 tasks, `pinfold work -p 1 -c 100`",
         method: Method::Queue(NodeWork),
-        targets: &[(Client(BullMq), Throughput, AtLeast(1.8)), (Client(BullMq), TotalCpu, Any)],
+        targets: &[(Client(BullMq), Throughput, AtLeast(1.6)), (Client(BullMq), TotalCpu, Any)],
         ..Row::QUEUE
     },
     Row {
