@@ -325,7 +325,9 @@ impl StateReader {
                     is_served = !is_paused
                         && head.capacity > 0
                         && head.supports_links(task.options.links.version());
-                    capable.lock().insert(function.to_owned(), (*id).to_owned());
+                    if is_served {
+                        capable.lock().insert(function.to_owned(), (*id).to_owned());
+                    }
                 }
                 workers.push(RegisteredWorker { head, is_paused, assigned: 0 });
             }

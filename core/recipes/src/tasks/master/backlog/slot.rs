@@ -113,7 +113,9 @@ impl Metadata {
         let has_waited = seen.is_none() && !ready.waited.is_zero();
         let due_since = if has_waited { ago(ready.age) } else { queued };
         let remaining = limit.saturating_sub(Duration::from_millis(ready.head.scheduling.waited));
+        // Such tasks are few, because workers have just held them, unlike retried dead letters.
         let was_returned = ready.head.scheduling.turn > 0
+            && ready.head.history.last.is_none()
             && ready.due_time.is_none()
             && ready.due_in.is_zero()
             && !profile.lane.is_retry();

@@ -6,6 +6,7 @@ use super::limits::running;
 use super::*;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::needs::Needs;
+use crate::tasks::record::{Cause, LastFailure};
 
 /// A scheduler whose only worker runs the functions `f` and `g`, and the key of each of its tasks.
 struct Shop {
@@ -162,4 +163,15 @@ fn returned_task_does_not_wait_behind_the_backlog_of_its_key() {
     shop.submit("f", "aaa");
     shop.submit_with("f", "a", |head| head.scheduling.turn = 1);
     assert_eq!(shop.scheduler.assigned(), [3]);
+}
+
+#[test]
+fn retried_dead_letters_take_turns() {
+    let mut shop = Shop::new(1);
+    let last = LastFailure { cause: Cause::Failed, reason: String::new(), trace: String::new() };
+    shop.submit_with("f", "aaa", |head| {
+        (head.scheduling.turn, head.history.last) = (1, Some(last.clone()));
+    });
+    shop.submit("f", "bb");
+    assert_eq!(shop.run(5), "ababa");
 }
