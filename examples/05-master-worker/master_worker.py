@@ -51,6 +51,7 @@ async def story(hosts: str) -> None:
         print(f"done: {len(tasks)} tasks, 2 workers, 1 master")
 
 
+# [readme roles
 async def run_master(hosts: str, root: str, name: str) -> None:
     def on_event(event: RecipeEvent) -> None:
         if event.kind is RecipeEventKind.MASTER_ELECTED:
@@ -79,6 +80,7 @@ async def run_worker(hosts: str, root: str, name: str) -> None:
     ):
         print(f"worker {name} ready", flush=True)
         await worker.run()
+        # readme]
 
 
 async def main() -> None:
