@@ -254,6 +254,7 @@ impl History {
             return Err(format!("reply {} arrived before reply {}", header.xid, request.xid));
         }
         self.totals.replies += 1;
+        connection.watches.has_identity |= request.op == Some(OpCode::Auth);
         if !connection.is_read_only {
             self.checks.sessions.on_answered(session, request.sent_ms)?;
         }

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use pinfold_proto::{EventType, Id, Stat};
-use pinfold_state::acl::SUPER_SCHEME;
+use pinfold_proto::{EventType, Id, Perms, Stat};
+use pinfold_state::acl::{self, SUPER_SCHEME};
 use pinfold_state::{Applied, Entry, StateMachine, TreeEvent, TreeEventKind};
 
 /// The path of the znode that holds the ensemble's configuration.
@@ -36,6 +36,8 @@ pub(crate) struct WatchEvent {
     pub(crate) zxid: i64,
     pub(crate) path: String,
     pub(crate) kind: EventType,
+    /// Whether the ACL hides the change from a client without identities.
+    pub(crate) is_private: bool,
 }
 
 /// The reference replica and its complete history.
@@ -98,7 +100,9 @@ impl ReferenceModel {
     pub(crate) fn record_change(&mut self, event: &TreeEvent, zxid: i64) {
         let is_child = event.kind == TreeEventKind::ChildrenChanged;
         let path = event.path.to_string();
-        self.events.push(WatchEvent { zxid, path: path.clone(), kind: event_type(event.kind) });
+        let (kind, is_private) =
+            (event_type(event.kind), !acl::allows(&event.acl, Perms::READ, &[]));
+        self.events.push(WatchEvent { zxid, path: path.clone(), kind, is_private });
         self.record_version(&path, zxid);
         // The usage of a quota changes without an event.
         for owner in Vec::from_iter(self.state.quotas().map(|quota| quota.path)) {

@@ -2,7 +2,8 @@
 //!
 //! A one-shot watch fires exactly once, for the first change. A persistent watch fires once for
 //! every change that it covers, in order. In both cases the event must arrive before any reply that
-//! reflects the change, even across reconnections.
+//! reflects the change, even across reconnections. A persistent watch must not report a znode that
+//! its client may not read.
 
 use bytes::Bytes;
 use pinfold_proto::records::{
@@ -22,6 +23,8 @@ pub(crate) struct Watches {
     /// Events without a zxid, which report changes made while the client was disconnected.
     missed: Vec<(String, EventType)>,
     last_event: i64,
+    /// Whether the client has authenticated, which lets it read the private znodes of a run.
+    pub(crate) has_identity: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -103,7 +106,7 @@ impl Watches {
         self.last_event = zxid;
         let fires = |watch: &mut OneShotWatch| watch.covers(&path, kind) && watch.since < zxid;
         let fired: Vec<OneShotWatch> = self.one_shot.extract_if(.., fires).collect();
-        let event = WatchEvent { zxid, path: path.clone(), kind };
+        let event = WatchEvent { zxid, path: path.clone(), kind, is_private: false };
         let mut is_covered = false;
         for watch in &mut self.persistent {
             is_covered |= watch.check_event(&event, &model.events)?;
@@ -159,7 +162,13 @@ impl Watches {
     fn add(&mut self, path: String, mode: AddWatchMode, zxid: i64, model: &ReferenceModel) {
         let is_known = |known: &PersistentWatch| known.path == path && known.mode == mode;
         if !self.persistent.iter().any(is_known) {
-            self.persistent.push(PersistentWatch::new(path, mode, zxid, &model.events));
+            let next = model.events.partition_point(|event| event.zxid <= zxid);
+            self.persistent.push(PersistentWatch {
+                path,
+                mode,
+                has_identity: self.has_identity,
+                next,
+            });
         }
     }
 
@@ -201,17 +210,13 @@ impl Watches {
 struct PersistentWatch {
     path: String,
     mode: AddWatchMode,
+    has_identity: bool,
     /// The position in the model's event list at which checking continues. Each earlier event has
     /// either been delivered or does not apply to this watch.
     next: usize,
 }
 
 impl PersistentWatch {
-    /// Creates a watch that must report every change after `zxid`.
-    fn new(path: String, mode: AddWatchMode, zxid: i64, events: &[WatchEvent]) -> PersistentWatch {
-        PersistentWatch { path, mode, next: events.partition_point(|event| event.zxid <= zxid) }
-    }
-
     /// Returns the watcher type that identifies this watch in a `RemoveWatches` request.
     fn kind(&self) -> WatcherType {
         match self.mode {
@@ -222,6 +227,7 @@ impl PersistentWatch {
 
     fn covers(&self, event: &WatchEvent) -> bool {
         match self.mode {
+            _ if event.is_private && !self.has_identity => false,
             AddWatchMode::Persistent => self.path == event.path,
             AddWatchMode::PersistentRecursive if event.kind == EventType::NodeChildrenChanged => {
                 false
@@ -243,7 +249,7 @@ impl PersistentWatch {
             self.next += 1;
         }
         match events.get(self.next) {
-            Some(expected) if expected == event => {
+            Some(it) if (it.zxid, &it.path, it.kind) == (event.zxid, &event.path, event.kind) => {
                 self.next += 1;
                 Ok(true)
             }
