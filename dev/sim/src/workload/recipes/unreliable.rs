@@ -28,8 +28,7 @@ use crate::{Bug, Random};
 
 /// The time limit of an attempt, for the tasks that have one, in milliseconds.
 const LIMIT_MS: u64 = 1_200;
-/// The time at which the first task is submitted, in milliseconds. The workers have registered by
-/// then, so that a retry has another worker to go to.
+/// The earliest time at which a task is submitted, in milliseconds.
 const FIRST_TASK_MS: u64 = 2_000;
 /// A start that is refused within this time was never recorded. A slower refusal may follow a fault
 /// that struck after the start was recorded.
@@ -167,11 +166,25 @@ pub(crate) async fn run(
     pending().await
 }
 
+/// Returns the number of registered workers.
+fn count_workers(user: &User) -> i32 {
+    let path = format!("{UNRELIABLE}/workers");
+    let stat = user.recorder.with(|checks| checks.model.state().exists(&path, &[]));
+    stat.map_or(0, |stat| stat.num_children)
+}
+
 /// Submits tasks in bursts, so that workers run several at once.
 async fn submit(mut user: User, script: Script, mut random: Random) {
     // The run must not end while a submission is in flight.
     let _submitting = Waiting::begin(&user.recorder, "the last submission");
     sleep(Duration::from_millis(FIRST_TASK_MS.saturating_sub(user.now_ms()))).await;
+    // A retry needs another worker to go to, and a worker's first connection can take longer.
+    while script.misbehaviour != Misbehaviour::AllStartLate
+        && user.phase.is_busy()
+        && count_workers(&user) < 2
+    {
+        sleep(Duration::from_millis(100)).await;
+    }
     while user.phase.is_busy() {
         let mut batch = Vec::new();
         for _ in 0..1 + random.below(2 * u64::from(script.capacity)) {
