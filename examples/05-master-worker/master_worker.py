@@ -67,7 +67,7 @@ async def run_master(hosts: str, root: str, name: str) -> None:
 async def run_worker(hosts: str, root: str, name: str) -> None:
     def handler(assignment: Assignment) -> bytes:
         print(f"worker {name} task {assignment.task}", flush=True)
-        # Read in the handler: the files are small. One that cannot be read fails the task.
+        # If the file cannot be read, the exception fails the attempt.
         return count(Path(assignment.payload.decode()).read_bytes())
 
     def on_event(event: RecipeEvent) -> None:
