@@ -427,7 +427,8 @@ impl Backlog {
     /// been due since it last entered the queue. A new task can only be assigned from position 0.
     ///
     /// The time is `Duration::MAX` once half of the task's start deadline has passed, so that a
-    /// retry does not expire while it waits for a better worker.
+    /// retry does not expire while it waits for a better worker. The same applies to a retry that
+    /// holds back another task of its limit key.
     pub(crate) fn candidate(
         &self,
         id: &LaneId,
@@ -438,7 +439,7 @@ impl Backlog {
             self.lanes.served.get(id)?.leading().take(id.lookahead()).nth(position)?;
         let (metadata, now) = (self.metadata(rank.task)?, Moment::from(now));
         let waited = now.since(metadata.queued);
-        let is_urgent = metadata.expires.since(now) <= waited;
+        let is_urgent = metadata.expires.since(now) <= waited || self.holds_back_key(metadata);
         Some((ready, if is_urgent { Duration::MAX } else { waited }))
     }
 

@@ -249,8 +249,7 @@ impl Workers {
         });
         // Before a suspect starts next to other tasks, it may take an idle worker that it avoids.
         let is_overdue = reservations.get(lane).is_some_and(|reserved| reserved.is_overdue(now));
-        // The tasks of a limit key start in order, so a waiting retry would hold back all others.
-        let is_patient = waited < RETRY_PATIENCE && !is_overdue && ready.limit.is_none();
+        let is_patient = waited < RETRY_PATIENCE && !is_overdue;
         let mut pool = acceptable(capable, &ready.head, is_patient);
         let function = lane.needs.function();
         pool.retain(|(_, (_, state))| state.has_process_for(function, lane.needs_own_process));

@@ -253,6 +253,22 @@ impl Backlog {
         lanes
     }
 
+    /// Returns `true` if this task and other retries take all the room of their limit, while
+    /// another task waits for that room.
+    pub(super) fn holds_back_key(&self, metadata: &Metadata) -> bool {
+        let lane = &metadata.profile.lane;
+        let Some(limit) = metadata.profile.limit.as_ref().filter(|_| lane.is_retry()) else {
+            return false;
+        };
+        let mut queues = self.gate.queues.get(&limit.key).into_iter().flatten();
+        let Some(queue) = queues.find(|queue| queue.is_for(lane)) else { return false };
+        let is_retry =
+            |rank: Rank| self.metadata(rank.task).is_some_and(|task| task.profile.lane.is_retry());
+        !queue.held.is_empty()
+            && queue.admitted.len() < MAX_ADMITTED as usize
+            && queue.admitted.keys().all(is_retry)
+    }
+
     /// Returns the limit key of a task in a lane, if it has one.
     pub(crate) fn limit_key(&self, rank: &Rank) -> Option<&str> {
         if self.gate.queues.is_empty() {

@@ -437,15 +437,21 @@ fn retry_takes_any_worker_before_its_start_deadline() {
 }
 
 #[test]
-fn retry_with_a_limit_does_not_wait_for_a_better_worker() {
-    let mut scheduler = scheduler(&[("a", 1), ("b", 1)], 0);
-    scheduler.add([1], failed_on(&["a"]));
-    assert_eq!(scheduler.step(), "1b");
-    scheduler.add([2], |ready| {
-        failed_on(&["a"])(ready);
-        ready.limit = Some(super::limits::running("k", 1));
-    });
-    assert_eq!(scheduler.step(), "2a");
+fn retry_with_a_limit_waits_for_a_better_worker_unless_it_holds_back_its_key() {
+    for (max_running, later_tasks, expected) in
+        [(1, 0, ""), (1, 1, "2a"), (10, 200, "3a"), (100, 0, ""), (1_000, 200, "3a")]
+    {
+        let limit = Some(super::limits::running("k", max_running));
+        let mut scheduler = scheduler(&[("a", 1), ("b", 1)], 0);
+        scheduler.add([1], failed_on(&["a"]));
+        assert_eq!(scheduler.step(), "1b");
+        scheduler.add([2], |ready| {
+            failed_on(&["a"])(ready);
+            ready.limit.clone_from(&limit);
+        });
+        scheduler.add(3..3 + later_tasks, |ready| ready.limit.clone_from(&limit));
+        assert_eq!(scheduler.step(), expected, "limit {max_running}, {later_tasks} later tasks");
+    }
 }
 
 #[test]
