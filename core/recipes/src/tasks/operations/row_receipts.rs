@@ -9,6 +9,7 @@
 //! [`Epoch`], and a relay submits a row only in the epoch in which it has read it.
 
 pub(crate) mod removal;
+pub(crate) mod shortage;
 
 use std::collections::BTreeSet;
 use std::iter::successors;

@@ -14,7 +14,7 @@ use pinfold_client::{Client, Error, MultiOp, Stat};
 use super::{MAX_PER_REQUEST, RowState, commit_existing};
 use crate::base::bulk::{read_each, split_into_batches, window};
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::znode::{create_persistent_op, none_if_missing};
+use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::millis;
 use crate::tasks::operations::clock::now;
@@ -26,8 +26,6 @@ const HELD_LIFETIME: Duration = Duration::from_secs(29 * 24 * 3_600);
 const MAX_COLLECTED: usize = 16_384;
 /// The maximum number of folders that are read concurrently.
 const MAX_FOLDERS_IN_FLIGHT: usize = 8;
-/// The size of the znode with which [`has_room`] tests the servers, in bytes.
-const PROBE_BYTES: usize = 4_096;
 
 /// Znodes with their stats.
 type Children = Vec<(String, Stat)>;
@@ -127,8 +125,23 @@ impl Trimmer {
     pub(crate) async fn trim(
         &mut self,
         (client, layout): (&Client, &Layout),
-        mut excess: u64,
+        excess: u64,
     ) -> Result<(), Error> {
+        self.trim_older_than(client, layout, excess, Duration::ZERO).await.map(drop)
+    }
+
+    /// Trims like [`Trimmer::trim`], but keeps the receipts that were written within `min_age`.
+    /// Returns the number of removed receipts.
+    pub(crate) async fn trim_older_than(
+        &mut self,
+        client: &Client,
+        layout: &Layout,
+        mut excess: u64,
+        min_age: Duration,
+    ) -> Result<usize, Error> {
+        let mut removed = 0;
+        // After the servers' clock has been set back, old receipts can lie in the future.
+        let is_old = |receipt: &Stat| now(client).abs_diff(receipt.ctime) >= millis(min_age);
         let (mut removal, known) = (Removal::new(client, layout), take(&mut self.unknown));
         let ignores_holds = is_planted(client, Failpoint::TrimHeldReceipts);
         for period in list(client, &layout.row_receipts()).await? {
@@ -146,18 +159,21 @@ impl Trimmer {
                     }
                     receipts.sort_unstable_by_key(|(_, stat)| stat.czxid);
                     receipts.truncate(excess.min(count) as usize);
+                    receipts.retain(|(_, stat)| is_old(stat));
                     receipts
                         .retain(|it| ignores_holds || RowState::of(&it.1) == RowState::Released);
                     excess = excess.saturating_sub(count + 1);
+                    removed += receipts.len();
                     removal.add(folder, receipts).await?;
                 }
                 if excess == 0 {
-                    return removal.finish_period(&period).await;
+                    removal.finish_period(&period).await?;
+                    return Ok(removed);
                 }
             }
             removal.finish_period(&period).await?;
         }
-        Ok(())
+        Ok(removed)
     }
 }
 
@@ -165,16 +181,6 @@ impl Trimmer {
 pub(crate) async fn count(client: &Client, layout: &Layout) -> Result<u64, Error> {
     let count = none_if_missing(client.get_all_children_number(&layout.row_receipts()).await)?;
     Ok(count.unwrap_or(0).unsigned_abs().into())
-}
-
-/// Returns `false` if the servers or a quota would refuse a small job. It leaves nothing behind.
-pub(crate) async fn has_room(client: &Client, layout: &Layout) -> Result<bool, Error> {
-    let path = format!("{}/probe", layout.outbox());
-    // A single multi would add no bytes, and is always accepted.
-    let creation = create_persistent_op(path.clone(), vec![0; PROBE_BYTES].into());
-    let (created, deleted) = (client.multi(vec![creation]), client.delete(&path, -1));
-    none_if_missing(deleted.await)?;
-    Ok(!created.await.is_err_and(|error| error.is(QuotaExceeded)))
 }
 
 /// Returns the time for which every relayed row still has its receipt, if any row was relayed.

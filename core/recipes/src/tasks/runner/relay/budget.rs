@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use pinfold_client::Error;
@@ -11,7 +12,10 @@ use tokio::time::Instant;
 
 use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::handles::queue::rows::RelayedQueue;
-use crate::tasks::operations::row_receipts::removal::{Trimmer, count, has_room};
+use crate::tasks::model::outbox::row::Row;
+use crate::tasks::operations::row_receipts::removal::{Trimmer, count};
+use crate::tasks::operations::row_receipts::shortage::Probe;
+use crate::tasks::operations::submission::Admission;
 
 /// The number of receipts that an App keeps unless it sets `max_receipts`.
 pub(super) const DEFAULT_MAX_RECEIPTS: u64 = 200_000;
@@ -23,8 +27,15 @@ pub(super) const EXPIRY_INTERVAL: Duration = Duration::from_secs(300);
 const COUNT_INTERVAL: Duration = Duration::from_secs(15);
 /// The receipts are also counted whenever this relay has added one part in this many of the budget.
 const COUNTS_PER_BUDGET: u64 = 16;
-/// How long the budget stays lowered after the servers have lacked room.
-const SHORTAGE_PERIOD: Duration = Duration::from_secs(3_600);
+/// The time between two counts while rows are refused for lack of room.
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The age below which no shortage removes a receipt. Relays of release 0.1.2 do not check the
+/// epoch, so only the receipt keeps one that has stalled from submitting its row again.
+const PROTECTED_AGE: Duration = Duration::from_secs(5);
+/// The number of the newest receipts and folders that no shortage removes, however long it lasts.
+/// They must leave room for jobs even in a quota of 100 znodes.
+const PROTECTED_COUNT: u64 = 32;
 
 /// The state that a relay shares with the task that removes receipts.
 #[derive(Default)]
@@ -32,8 +43,8 @@ pub(super) struct Budget {
     changed: Notify,
     /// The number of receipts that the relay has added since the last count.
     added: AtomicU64,
-    /// Whether the servers have refused a row for lack of room since then.
-    is_short: AtomicBool,
+    /// The smallest row that has been refused for lack of room since then.
+    refused: Mutex<Option<Row>>,
     /// Whether the relay has made a pass over its table. The receipts of earlier releases are not
     /// held, so their rows must be deleted before they expire.
     is_caught_up: AtomicBool,
@@ -44,15 +55,25 @@ struct Keeper<'a> {
     queue: &'a TaskQueue,
     max: u64,
     trimmer: Trimmer,
-    /// The number of receipts for which the servers have room, and when that was found out.
-    shortage: Option<(u64, Instant)>,
+    admission: Admission,
 }
 
 impl Budget {
-    pub(super) fn on_batch(&self, added: usize, lacks_room: bool) {
+    pub(super) fn on_batch(&self, added: usize) {
         self.added.fetch_add(added as u64, Relaxed);
-        self.is_short.fetch_or(lacks_room, Relaxed);
         self.changed.notify_one();
+    }
+
+    pub(super) fn on_refusal(&self, row: Row) {
+        let mut refused = self.refused();
+        if refused.as_ref().is_none_or(|smallest| row.size() < smallest.size()) {
+            *refused = Some(row);
+        }
+        self.changed.notify_one();
+    }
+
+    fn refused(&self) -> MutexGuard<'_, Option<Row>> {
+        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn on_caught_up(&self) {
@@ -62,7 +83,8 @@ impl Budget {
 
     /// Removes receipts while the relay is active. A standby reports nothing, and so removes none.
     pub(super) async fn enforce(&self, queue: &TaskQueue, max: u64) -> Infallible {
-        let mut keeper = Keeper { queue, max, trimmer: Trimmer::default(), shortage: None };
+        let mut keeper =
+            Keeper { queue, max, trimmer: Trimmer::default(), admission: Admission::default() };
         let (mut expired_at, mut counted_at) = (None, None);
         let is_due = |at: Option<Instant>, interval| at.is_none_or(|at| at.elapsed() > interval);
         let warn = |error| tracing::warn!(%error, "cannot remove outbox receipts; retrying later");
@@ -72,13 +94,13 @@ impl Budget {
                 queue.expire_row_receipts(RECEIPT_LIFETIME).await.unwrap_or_else(warn);
                 expired_at = Some(Instant::now());
             }
-            let is_short = self.is_short.load(Relaxed);
-            let has_grown = self.added.load(Relaxed) > keeper.limit() / COUNTS_PER_BUDGET;
-            if is_short || has_grown || is_due(counted_at, COUNT_INTERVAL) {
+            let has_refusal = self.refused().is_some();
+            let interval = if has_refusal { REFUSAL_INTERVAL } else { COUNT_INTERVAL };
+            let has_grown = self.added.load(Relaxed) > max / COUNTS_PER_BUDGET;
+            if has_grown || is_due(counted_at, interval) {
                 self.added.store(0, Relaxed);
-                keeper.trim(is_short).await.unwrap_or_else(warn);
-                // A refusal during the removal says nothing about the room that it has made.
-                self.is_short.store(false, Relaxed);
+                let refused = self.refused().take();
+                keeper.trim(refused).await.unwrap_or_else(warn);
                 counted_at = Some(Instant::now());
             }
         }
@@ -86,25 +108,48 @@ impl Budget {
 }
 
 impl Keeper<'_> {
-    fn limit(&self) -> u64 {
-        self.lowered_limit().unwrap_or(self.max)
-    }
-
-    fn lowered_limit(&self) -> Option<u64> {
-        self.shortage.filter(|(_, at)| at.elapsed() < SHORTAGE_PERIOD).map(|(limit, _)| limit)
-    }
-
-    async fn trim(&mut self, is_short: bool) -> Result<(), Error> {
+    /// Removes the receipts that exceed the budget, and more if jobs need their room.
+    async fn trim(&mut self, refused: Option<Row>) -> Result<(), Error> {
         let (client, layout) = self.queue.session();
-        let count = count(&client, &layout).await?;
-        // A large row can be refused however few receipts are left, so it lowers the limit once.
-        let is_short = is_short && self.lowered_limit().is_none();
-        if count > 0 && (is_short || !has_room(&client, &layout).await?) {
-            self.shortage = Some((self.limit().min(count) / 2, Instant::now()));
+        let total = count(&client, &layout).await?;
+        if total > self.max {
+            RelayedQueue(self.queue).trim(&mut self.trimmer, total - self.max).await?;
         }
-        match count.saturating_sub(self.limit()) {
-            0 => Ok(()),
-            excess => RelayedQueue(self.queue).trim(&mut self.trimmer, excess).await,
+        let removable = total.min(self.max).saturating_sub(PROTECTED_COUNT);
+        if removable == 0 {
+            return Ok(());
         }
+        let mut probe = Probe { client: &client, layout: &layout, admission: &mut self.admission };
+        let mut is_short = probe.is_full().await?;
+        if !is_short && let Some(row) = refused {
+            is_short = probe.is_blocked(&row, removable).await?;
+        }
+        if is_short {
+            self.remove_older_half().await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the older half of the receipts. If all of those must stay, it halves the others.
+    async fn remove_older_half(&mut self) -> Result<(), Error> {
+        let (client, layout) = self.queue.session();
+        let total = count(&client, &layout).await?;
+        let mut goal = total;
+        while goal > PROTECTED_COUNT {
+            goal = (goal / 2).max(PROTECTED_COUNT);
+            let excess = total - goal;
+            let removed =
+                self.trimmer.trim_older_than(&client, &layout, excess, PROTECTED_AGE).await?;
+            if removed > 0 {
+                tracing::warn!(
+                    root = layout.root(),
+                    removed,
+                    "removed outbox receipts early, because the servers or a quota lack room for \
+                     jobs; their rows run again if a restore of the database brings them back"
+                );
+                break;
+            }
+        }
+        Ok(())
     }
 }
