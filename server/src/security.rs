@@ -9,6 +9,7 @@ use pinfold_proto::{Acl, Id};
 
 use crate::config::Config;
 use crate::error::ServerError;
+use crate::security::authentication::proves_scheme;
 use crate::security::sasl::SaslUsers;
 use crate::security::tls::TlsServer;
 
@@ -70,7 +71,9 @@ impl Security {
     /// Returns `true` if a client with these identities satisfies mandatory authentication.
     pub(crate) fn admits(&self, ids: &[Id]) -> bool {
         match &self.enforced {
-            Some(schemes) => ids.iter().any(|id| schemes.contains(&id.scheme)),
+            Some(schemes) => {
+                ids.iter().any(|id| schemes.iter().any(|scheme| proves_scheme(id, scheme)))
+            }
             None => true,
         }
     }

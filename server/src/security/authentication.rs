@@ -12,6 +12,15 @@ use sha3::Sha3_256;
 
 use crate::config::{Config, DigestAlgorithm};
 
+/// The scheme that marks a client whose verified certificate has no subject. No ACL can name it,
+/// and the creator ACL leaves it out.
+const UNNAMED_CERTIFICATE: &str = "unnamed-certificate";
+
+/// Returns `true` if a client that has `id` has authenticated with `scheme`.
+pub(crate) fn proves_scheme(id: &Id, scheme: &str) -> bool {
+    id.scheme == scheme || (scheme == "x509" && id.scheme == UNNAMED_CERTIFICATE)
+}
+
 /// Returns the identities that a connection has before it authenticates.
 pub(crate) fn initial(config: &Config, address: IpAddr) -> Vec<Id> {
     let mut ids = vec![Id::new("ip", address.to_canonical().to_string())];
@@ -23,10 +32,13 @@ pub(crate) fn initial(config: &Config, address: IpAddr) -> Vec<Id> {
 
 /// Returns the identities for a verified certificate with the given subject.
 ///
-/// An empty subject has no identity, because all certificates without a subject would share it.
+/// An empty subject has no `x509` identity, because all certificates without a subject would share
+/// it. Such a certificate only satisfies mandatory authentication.
 pub(crate) fn certificate_ids(config: &Config, subject: String) -> Vec<Id> {
     if subject.is_empty() {
-        return Vec::new();
+        let enforced = config.sasl.enforced_schemes().unwrap_or_default();
+        let is_enforced = enforced.iter().any(|scheme| scheme == "x509");
+        return if is_enforced { vec![Id::new(UNNAMED_CERTIFICATE, "")] } else { Vec::new() };
     }
     let is_super = config.tls.super_user.as_deref() == Some(&subject);
     let super_id = is_super.then(|| Id::new(SUPER_SCHEME, subject.clone()));
@@ -62,7 +74,7 @@ pub(crate) fn check(
         // The connection already has the identities for its address and its certificate. These
         // schemes therefore add no new identity.
         "ip" => Ok(Vec::new()),
-        "x509" if known.iter().any(|id| id.scheme == "x509") => Ok(Vec::new()),
+        "x509" if known.iter().any(|id| proves_scheme(id, "x509")) => Ok(Vec::new()),
         "ensemble" if config.sasl.providers.contains("ensemble") => {
             let name = String::from_utf8_lossy(packet.auth.as_deref().unwrap_or_default());
             let names = config.credentials.ensemble_names.as_ref();

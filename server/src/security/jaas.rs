@@ -11,9 +11,8 @@ use std::str::Chars;
 ///
 /// # Errors
 ///
-/// Returns a description of the first syntax error, with its line number where possible. A password
-/// in `section` that contains a `${...}` placeholder is an error too.
-pub(crate) fn users(text: &str, section: &str) -> Result<Option<BTreeMap<String, String>>, String> {
+/// Returns a description of the first syntax error, with its line number where possible.
+pub(crate) fn users(text: &str, section: &str) -> Result<Option<Passwords>, String> {
     let mut scanner = Scanner { characters: text.chars().peekable(), line: 1 };
     let mut found = None;
     while let Some(token) = scanner.next()? {
@@ -24,29 +23,29 @@ pub(crate) fn users(text: &str, section: &str) -> Result<Option<BTreeMap<String,
             found = Some(users);
         }
     }
-    found.map(|users| users.into_iter().map(check_password).collect()).transpose()
+    Ok(found)
 }
 
-/// The password of each user, with the number of its line.
-type Passwords = BTreeMap<String, (usize, String)>;
+/// The password of each user.
+pub(crate) type Passwords = BTreeMap<String, Password>;
 
-/// Rejects a password that Java would expand, and warns about one that seems to be quoted wrongly.
-fn check_password(
-    (user, (line, password)): (String, (usize, String)),
-) -> Result<(String, String), String> {
-    if password.split_once("${").is_some_and(|(_, rest)| rest.contains('}')) {
-        return Err(format!(
-            "line {line}: the password of {user} contains a ${{...}} placeholder, which Pinfold \
-             does not expand; write the password into the file, for example with `envsubst`"
-        ));
+/// A password as it is written in the file.
+#[cfg_attr(test, derive(Debug, PartialEq))]
+pub(crate) struct Password {
+    pub(crate) line: usize,
+    pub(crate) text: String,
+}
+
+impl Password {
+    /// Returns `true` if Java would expand a part of the password.
+    pub(crate) fn has_placeholder(&self) -> bool {
+        self.text.split_once("${").is_some_and(|(_, rest)| rest.contains('}'))
     }
-    if password.len() > 1 && password.starts_with('\'') && password.ends_with('\'') {
-        tracing::warn!(
-            "JAAS file, line {line}: the single quotes are part of the password of {user}; use \
-             double quotes around a password"
-        );
+
+    /// Returns `true` if the password is enclosed in single quotes, which are a part of it.
+    pub(crate) fn has_single_quotes(&self) -> bool {
+        self.text.len() > 1 && self.text.starts_with('\'') && self.text.ends_with('\'')
     }
-    Ok((user, password))
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -93,7 +92,8 @@ impl Scanner<'_> {
                     match self.next()? {
                         Some(Token::Word(value)) => {
                             if let Some(user) = key.strip_prefix("user_") {
-                                users.insert(user.to_owned(), (self.line, value));
+                                let password = Password { line: self.line, text: value };
+                                users.insert(user.to_owned(), password);
                             }
                         }
                         Some(token) => return self.unexpected(&token),
@@ -210,21 +210,18 @@ mod tests {
     fn users_are_read_from_the_requested_section() {
         let users = users(FILE, "Server").unwrap().unwrap();
         let expected = [("bob", "bob\"s;=}"), ("jaas_user", "plain"), ("super", "adminsecret")];
-        assert!(users.iter().map(|(k, v)| (k.as_str(), v.as_str())).eq(expected));
+        assert!(users.iter().map(|(k, v)| (k.as_str(), v.text.as_str())).eq(expected));
         assert_eq!(super::users(FILE, "Client").unwrap().unwrap().len(), 0);
         assert_eq!(super::users(FILE, "Other").unwrap(), None);
     }
 
     #[test]
-    fn placeholder_is_rejected_only_in_the_requested_section() {
-        let text =
-            "Other { m required user_a=\"$a{}\"; };\nServer { m required user_b=\"${b}\"; };";
-        let error = users(text, "Server").unwrap_err();
-        assert!(
-            error.starts_with("line 2: the password of b") && !error.contains("{b}"),
-            "{error}"
-        );
-        assert_eq!(users(text, "Other").unwrap().unwrap()["a"], "$a{}");
+    fn placeholder_needs_a_dollar_sign_and_both_braces() {
+        for (text, expected) in [("${a}", true), ("x${a}y", true), ("$a{}", false), ("}${", false)]
+        {
+            let password = Password { line: 1, text: text.to_owned() };
+            assert_eq!(password.has_placeholder(), expected, "{text}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! password.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use pinfold_proto::Id;
 use pinfold_proto::digest_md5::{self, DigestError, SERVER, SERVICE};
@@ -32,13 +33,14 @@ impl SaslUsers {
     /// # Errors
     ///
     /// Returns [`ServerError::Jaas`] if the file cannot be read or parsed. If SASL is required or a
-    /// custom section is configured, a missing section is also an error.
+    /// custom section is configured, a missing section is also an error. So is a section in which
+    /// every password contains a placeholder.
     pub(crate) fn load(settings: &Settings) -> Result<Option<SaslUsers>, ServerError> {
         let Some(path) = &settings.jaas_file else { return Ok(None) };
         let invalid = |reason: String| ServerError::Jaas { path: path.clone(), reason };
         let text = text::read(path).map_err(|error| invalid(error.to_string()))?;
         let section = &settings.section;
-        let Some(mut passwords) = jaas::users(&text, section).map_err(invalid)? else {
+        let Some(users) = jaas::users(&text, section).map_err(invalid)? else {
             let reason = format!("section {section} not found");
             if settings.is_required() || section != DEFAULT_SECTION {
                 return Err(invalid(reason));
@@ -48,18 +50,14 @@ impl SaslUsers {
             tracing::warn!("JAAS file {}: {reason}; SASL is disabled", path.display());
             return Ok(None);
         };
-        if passwords.is_empty() {
+        if users.is_empty() {
             tracing::warn!(
                 "JAAS file {}: section {section} has no user_NAME=\"PASSWORD\" option, so no \
                  client can log in with SASL",
                 path.display()
             );
         }
-        if let (Some(password), Some(known)) =
-            (&settings.super_password, passwords.get_mut("super"))
-        {
-            known.clone_from(password);
-        }
+        let passwords = usable_passwords(users, path, settings).map_err(invalid)?;
         if settings.fips_mode {
             tracing::warn!("SASL is disabled because fips-mode forbids DIGEST-MD5");
             return Ok(None);
@@ -88,6 +86,45 @@ impl SaslUsers {
     pub(crate) fn allows_failed_clients(&self) -> bool {
         self.settings.allow_failed && !self.settings.is_required()
     }
+}
+
+/// Returns the passwords of the users who can log in. A placeholder is no secret, so it disables
+/// its user. Fails if that leaves no user.
+fn usable_passwords(
+    users: jaas::Passwords,
+    path: &Path,
+    settings: &Settings,
+) -> Result<BTreeMap<String, String>, String> {
+    let path = path.display();
+    let mut passwords = BTreeMap::new();
+    let mut problems = Vec::new();
+    for (user, password) in users {
+        let line = password.line;
+        if let Some(replacement) = settings.super_password.as_ref().filter(|_| user == "super") {
+            passwords.insert(user, replacement.clone());
+        } else if password.has_placeholder() {
+            problems.push(format!(
+                "line {line}: the password of {user} contains a ${{...}} placeholder, which \
+                 Pinfold does not expand; write the password into the file, for example with \
+                 `envsubst`"
+            ));
+        } else {
+            if password.has_single_quotes() {
+                tracing::warn!(
+                    "JAAS file, line {line}: the single quotes are part of the password of {user}; \
+                     use double quotes around a password"
+                );
+            }
+            passwords.insert(user, password.text);
+        }
+    }
+    for problem in problems {
+        if passwords.is_empty() {
+            return Err(format!("{problem}; no other user can log in"));
+        }
+        tracing::error!("JAAS file {path}: {problem}; until then, this user is disabled");
+    }
+    Ok(passwords)
 }
 
 /// The state of a connection's SASL exchange.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use pinfold_proto::digest_md5::{Answer, SERVER, SERVICE};
 use pinfold_proto::records::{CreateRequest, GetSaslRequest, SetSaslResponse};
 use pinfold_proto::{Acl, ErrorCode, Id, OpCode, jute};
-use pinfold_server::Server;
+use pinfold_server::{Server, ServerError};
 use pinfold_testkit::RawClient;
 use pinfold_testkit::wire::{self, Reply};
 
@@ -289,4 +289,43 @@ fn passwords_are_hashed_with_the_configured_algorithm() {
         let is_super = client.who_am_i().iter().any(|(scheme, _)| scheme == "super");
         assert!(is_super, "{algorithm}");
     }
+}
+
+/// Starts a server that requires SASL, and whose JAAS section has these `options`.
+fn serve_users(options: &str, properties: &[(&str, &str)]) -> Result<Server, ServerError> {
+    let jaas = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&jaas, format!("Server {{ module required\n{options}; }};")).unwrap();
+    let mut builder = Server::builder()
+        .property("java.security.auth.login.config", jaas.path().to_str().unwrap())?
+        .property("sessionRequireClientSASLAuth", "true")?;
+    for (name, value) in properties {
+        builder = builder.property(name, value)?;
+    }
+    builder.start()
+}
+
+fn can_log_in(server: &Server, user: &str, password: &str) -> bool {
+    log_in(&mut RawClient::connect(&server.address()), user, password).err == 0
+}
+
+#[test]
+fn placeholder_disables_only_its_user() {
+    let server = serve_users(r#"user_bob="secret" user_spare="${spare}""#, &[]).unwrap();
+    assert!(can_log_in(&server, "bob", "secret"));
+    assert!(!can_log_in(&server, "spare", "${spare}"));
+    assert!(!can_log_in(&server, "spare", ""));
+}
+
+#[test]
+fn server_refuses_to_start_if_placeholders_disable_every_user() {
+    let error = serve_users(r#"user_bob="${hidden}""#, &[]).unwrap_err().to_string();
+    assert!(error.contains("line 2: the password of bob") && !error.contains("hidden"), "{error}");
+}
+
+#[test]
+fn super_password_replaces_a_placeholder() {
+    let properties = [("SASLAuthenticationProvider.superPassword", "secret")];
+    let server = serve_users(r#"user_super="${super}""#, &properties).unwrap();
+    assert!(can_log_in(&server, "super", "secret"));
+    assert!(!can_log_in(&server, "super", "${super}"));
 }

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use pinfold_proto::{OpCode, frame};
+use pinfold_proto::records::CreateRequest;
+use pinfold_proto::{Acl, ErrorCode, Id, OpCode, Perms, frame};
 use pinfold_server::{Builder, Server, ServerError};
 use pinfold_testkit::certificates::{Authority, Issued, self_signed, store, write};
 use pinfold_testkit::raw_client::{self, PATIENCE, RawClient, ask};
@@ -165,6 +166,32 @@ fn configured_subject_becomes_the_super_user() {
     assert!(root.who_am_i().contains(&("super".into(), "CN=root".into())));
     let mut other = fixture.connect(&server, Some(&fixture.authority.issue("other"))).unwrap();
     assert!(other.who_am_i().iter().all(|(scheme, _)| scheme != "super"));
+}
+
+#[test]
+fn certificate_without_a_subject_satisfies_only_the_enforcement_of_x509() {
+    let fixture = Fixture::new();
+    let certificate = fixture.authority.issue_without_subject();
+    let enforcing = |scheme| {
+        fixture.serve(&[
+            ("ssl.clientAuth", "want"),
+            ("enforce.auth.enabled", "true"),
+            ("enforce.auth.schemes", scheme),
+        ])
+    };
+    let server = enforcing("x509");
+    let mut client = fixture.connect(&server, Some(&certificate)).unwrap();
+    assert_eq!(client.exists("/", false), ErrorCode::Ok);
+    assert!(client.who_am_i().iter().all(|(scheme, _)| scheme != "x509"));
+    for scheme in ["auth", "unnamed-certificate"] {
+        let acl = vec![Acl { perms: Perms::ALL, id: Id::new(scheme, "") }];
+        let request = CreateRequest { path: "/shared".into(), data: None, acl, flags: 0 };
+        assert_eq!(client.code(OpCode::Create, &request), ErrorCode::InvalidAcl, "{scheme}");
+    }
+    for (server, identity) in [(server, None), (enforcing("digest"), Some(&certificate))] {
+        let mut client = fixture.connect(&server, identity).unwrap();
+        assert_eq!(client.exists("/", false), ErrorCode::SessionClosedRequireSaslAuth);
+    }
 }
 
 #[test]
