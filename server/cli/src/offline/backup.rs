@@ -15,7 +15,7 @@ use super::backup_metrics::{MetricsFile, record_failure};
 use super::completeness::{check_log, has_running_server, is_data_directory};
 use super::log::inspect;
 use super::output::{OfflineError, Output, error_at, other_error, warn};
-use super::permissions::restrict_umask;
+use super::permissions::restrict_backup;
 use super::ranges::{all_ranges, select};
 use super::target::{IDENTITY_FILE, copy_id, reject_inside_data, resolve};
 use super::times::time_at;
@@ -35,7 +35,7 @@ pinfold backup [OPTIONS] <DIR> <FOLDER>
 /// The exit statuses of `backup`.
 pub(crate) const BACKUP_HELP: &str = "\
 Exit status:
-  0    the reported records can be restored; for --verify, every file is intact
+  0    the reported records can be restored; for --verify, every log and snapshot is intact
   1    data is damaged or missing
   2    the command was refused or failed, for example because the disk is full
   141  the output pipe was closed before --verify had finished";
@@ -48,7 +48,8 @@ pub(crate) struct Backup {
     #[arg(value_name = "DIR")]
     pub(super) directory: PathBuf,
     /// Names the folder that receives the backup. An existing backup there is extended. Users who
-    /// cannot read DIR cannot read a new backup either.
+    /// cannot read DIR cannot read a new backup either, except for the group of a set-group-ID
+    /// folder.
     #[arg(value_name = "FOLDER", required_unless_present_any = ["list", "verify"])]
     pub(super) destination: Option<PathBuf>,
     /// Prints the ranges of records that the backup holds, without checking its files.
@@ -90,7 +91,7 @@ impl fmt::Display for BackupSummary {
 
 /// Runs the backup into `folder`, and records a failure in the metrics.
 pub(super) fn backup(out: &mut Output, args: &Backup, folder: &Path) -> Result<bool, OfflineError> {
-    restrict_umask(&args.directory, folder);
+    restrict_backup(&args.directory, folder);
     extend(out, args, folder).inspect_err(|_| {
         args.metrics_file.iter().for_each(|path| record_failure(folder, path));
     })

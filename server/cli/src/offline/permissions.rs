@@ -1,38 +1,163 @@
-//! Keeps a copy of a data directory as private as the original.
+//! Keeps a copy of a server's data as private as the original, and usable by its intended users.
 
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::fs::{self, Metadata, Permissions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+use std::path::{Path, PathBuf};
 
 use rustix::fs::Mode;
-use rustix::process::{getegid, umask};
+use rustix::process::{getegid, geteuid, umask};
 
+use super::output::{OfflineError, error_at, warn};
 use super::target::{IDENTITY_FILE, resolve};
 
 /// The mode bit with which a directory passes its group on to new files.
 const SET_GROUP_ID: u32 = 0o2000;
+const READ: u32 = 0o4;
+const SEARCH: u32 = 0o1;
 
-/// Extends the umask of the process, so that users who cannot read `source` cannot read a new
-/// backup in `folder`. An existing backup keeps the permissions that the operator has given it.
-pub(super) fn restrict_umask(source: &Path, folder: &Path) {
-    let model = if folder.join(IDENTITY_FILE).exists() { folder } else { source };
-    let parent = resolve(folder).metadata().ok().filter(|it| it.mode() & SET_GROUP_ID != 0);
-    let group = parent.map_or(getegid().as_raw(), |parent| parent.gid());
-    let needs = [(".", 0o1), (IDENTITY_FILE, 0o4), ("log", 0o5), ("snapshots", 0o5)];
-    let needs = needs.map(|(name, needed)| (model.join(name), needed));
-    // A private ancestor protects the source too.
-    let resolved = resolve(source);
-    let ancestors = resolved.ancestors().skip(1).filter(|_| model == source);
-    let mut mask = Mode::empty();
-    for (path, needed) in needs.into_iter().chain(ancestors.map(|path| (path.to_owned(), 0o1))) {
-        let Ok(metadata) = path.metadata() else { continue };
-        let may_others_read = metadata.mode() & needed == needed;
-        let may_group_read = match metadata.gid() == group {
-            true => (metadata.mode() >> 3) & needed == needed,
-            // The new files belong to another group.
-            false => may_others_read,
-        };
-        mask.set(Mode::RWXO, mask.contains(Mode::RWXO) || !may_others_read);
-        mask.set(Mode::RWXG, mask.contains(Mode::RWXG) || !may_group_read);
+/// Extends the umask for a backup of `source` in `folder`. An existing backup keeps the permissions
+/// that the operator has given it.
+pub(super) fn restrict_backup(source: &Path, folder: &Path) {
+    if folder.join(IDENTITY_FILE).exists() {
+        let group = inherited_group(folder).unwrap_or(getegid().as_raw());
+        extend_umask(denied_by_contents(folder, Some(group)));
+    } else {
+        let mask = mask_for_copy(&[source], folder, getegid().as_raw());
+        warn_if_group_is_excluded(mask, folder);
+        extend_umask(mask);
     }
-    umask(umask(Mode::RWXG | Mode::RWXO) | mask);
+}
+
+/// Extends the umask for a server's directory `target`, which is filled from `sources`. If root
+/// runs the command, it then gives the files to `owner`.
+pub(super) fn restrict_data_dir(sources: &[&Path], target: &Path, owner: Option<&Metadata>) {
+    let owner = owner.filter(|_| geteuid().is_root());
+    let mut mask = mask_for_copy(sources, target, owner.map_or(getegid().as_raw(), Metadata::gid));
+    // The operator has opened the directory to one group, which may take its backups.
+    let is_for_group = target.metadata().is_ok_and(|metadata| metadata.mode() & 0o057 == 0o050);
+    if is_for_group || owner.is_some_and(is_shared_with_group) {
+        mask.remove(Mode::RWXG);
+    }
+    warn_if_group_is_excluded(mask, target);
+    extend_umask(mask);
+}
+
+fn extend_umask(mask: Mode) {
+    let previous = umask(Mode::RWXG | Mode::RWXO);
+    umask(previous | mask);
+}
+
+/// Returns the umask that keeps users who cannot read `sources` from reading a copy in `target`.
+/// The copy belongs to `group`, unless `target` passes on its own.
+fn mask_for_copy(sources: &[&Path], target: &Path, group: u32) -> Mode {
+    let has_chosen_group = inherited_group(target).is_some();
+    let mut mask = Mode::empty();
+    for source in sources {
+        let mut denied = denied_by_contents(source, Some(group));
+        // A private ancestor protects the source too.
+        for ancestor in resolve(source).ancestors().skip(1) {
+            denied |= denied_by(ancestor, SEARCH, Some(group));
+        }
+        if has_chosen_group {
+            // That group takes the place of the source's. Ancestors do not count for it, because
+            // systemd keeps the data of a dynamic user below a directory that only root can enter.
+            denied.set(Mode::RWXG, denied_by_contents(source, None).contains(Mode::RWXG));
+        }
+        mask |= denied;
+    }
+    mask
+}
+
+/// Returns the group that a set-group-ID directory gives to new files in `target`.
+fn inherited_group(target: &Path) -> Option<u32> {
+    let directory = resolve(target).metadata().ok()?;
+    (directory.mode() & SET_GROUP_ID != 0).then_some(directory.gid())
+}
+
+fn warn_if_group_is_excluded(mask: Mode, target: &Path) {
+    if mask.contains(Mode::RWXG) && inherited_group(target).is_some() {
+        warn(format_args!(
+            "the group of {} cannot read the new files, because only its owner can read the \
+             source; to share them, run `chmod -R g+rX` on that directory",
+            target.display()
+        ));
+    }
+}
+
+/// Returns the classes of users who cannot read the file or the data directory `source`.
+fn denied_by_contents(source: &Path, group: Option<u32>) -> Mode {
+    if !source.is_dir() {
+        return denied_by(source, READ, group);
+    }
+    denied_by(source, SEARCH, group)
+        | denied_by(&source.join(IDENTITY_FILE), READ, group)
+        | denied_by(&source.join("log"), READ | SEARCH, group)
+        | denied_by(&source.join("snapshots"), READ | SEARCH, group)
+}
+
+/// Returns the classes of users who lack the permissions `needed` on `path`. The group's class
+/// stands for the members of `group`, which defaults to the group of `path`.
+fn denied_by(path: &Path, needed: u32, group: Option<u32>) -> Mode {
+    let mut denied = Mode::empty();
+    if let Ok(metadata) = path.metadata() {
+        let is_own_group = group.is_none_or(|group| group == metadata.gid());
+        let group_bits = if is_own_group { metadata.mode() >> 3 } else { metadata.mode() };
+        denied.set(Mode::RWXG, group_bits & needed != needed);
+        denied.set(Mode::RWXO, metadata.mode() & needed != needed);
+    }
+    denied
+}
+
+/// Returns `true` if the owner or the group of a directory shows which user runs the server.
+pub(super) fn names_server_user(directory: &Metadata) -> bool {
+    directory.uid() != 0 || is_shared_with_group(directory)
+}
+
+/// Returns `true` for a directory of root that another group may write, like a container's volume.
+fn is_shared_with_group(directory: &Metadata) -> bool {
+    directory.uid() == 0 && directory.gid() != 0 && directory.mode() & 0o020 != 0
+}
+
+/// If root runs the command, gives root's `paths` in `directory` the user and group of `owner`.
+pub(super) fn hand_over(
+    directory: &Path,
+    paths: &[PathBuf],
+    owner: Option<&Metadata>,
+) -> Result<(), OfflineError> {
+    if !geteuid().is_root() {
+        return Ok(());
+    }
+    let Some(owner) = owner else {
+        tracing::info!(
+            "the files belong to root; if the server runs as another user, run `chown -R USER {}`",
+            directory.display()
+        );
+        return Ok(());
+    };
+    paths.iter().try_for_each(|path| change_owner(path, owner)).map_err(|error| {
+        let ids = format!("{}:{}", owner.uid(), owner.gid());
+        let remedy = format!("run `chown -R {ids}` on it before starting the server");
+        error_at(directory, format_args!("cannot change the owner: {error}; {remedy}"))
+    })
+}
+
+fn change_owner(path: &Path, owner: &Metadata) -> io::Result<()> {
+    let Ok(metadata) = path.symlink_metadata() else { return Ok(()) };
+    if metadata.uid() != 0 || metadata.is_symlink() {
+        return Ok(());
+    }
+    lchown(path, Some(owner.uid()), Some(owner.gid()))?;
+    if owner.uid() == 0 {
+        let mode = metadata.mode() | (metadata.mode() & 0o700) >> 3;
+        fs::set_permissions(path, Permissions::from_mode(mode))?;
+    }
+    Ok(())
+}
+
+/// Creates the missing ancestors of `directory`. Call this before the umask is extended: they hold
+/// no data, and the server's user must be able to pass through them.
+pub(super) fn create_ancestors(directory: &Path) -> Result<(), OfflineError> {
+    let Some(parent) = directory.parent() else { return Ok(()) };
+    fs::create_dir_all(parent).map_err(|error| error_at(directory, error))
 }

@@ -144,7 +144,7 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
     }
     // Claim the target before the slow replay, to fail early and to keep servers from starting on
     // the empty directory.
-    let target = NewDataDir::claim(directory, args.data_log_dir.as_deref())?;
+    let target = NewDataDir::claim(directory, args.data_log_dir.as_deref(), &[source])?;
     let (mut state, point) = match &opened {
         Some(opened) => load_directory(opened, args)?,
         None => load_snapshot_file(source)?,

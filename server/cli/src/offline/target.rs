@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use pinfold_state::StateMachine;
 use pinfold_storage::{Claim, DataDir, OsFileSystem};
 
 use super::output::{OfflineError, error_at, other_error};
+use super::permissions::{create_ancestors, hand_over, names_server_user, restrict_data_dir};
 use crate::input::read_small_file;
 use crate::output::Progress;
 
@@ -31,11 +32,19 @@ pub(super) struct NewDataDir {
     roots: Vec<PathBuf>,
     /// The files and directories that the claim created, children before their parents.
     created: Vec<PathBuf>,
+    /// The directory whose owner receives the files if root runs the command.
+    owner: Option<fs::Metadata>,
 }
 
 impl NewDataDir {
     /// Locks the directory at `path`, which must not hold any data. `log_dir` is its `dataLogDir`.
-    pub(super) fn claim(path: &Path, log_dir: Option<&Path>) -> Result<NewDataDir, OfflineError> {
+    ///
+    /// The new files are as private as `sources`, of which the first is the one passed to `fill`.
+    pub(super) fn claim(
+        path: &Path,
+        log_dir: Option<&Path>,
+        sources: &[&Path],
+    ) -> Result<NewDataDir, OfflineError> {
         reject_inside_data(path)?;
         let roots = [path].into_iter().chain(log_dir);
         let roots = roots.map(|root| absolute(root).map_err(|error| error_at(root, error)));
@@ -47,8 +56,11 @@ impl NewDataDir {
         let mut created: Vec<PathBuf> = missing.map(Path::to_owned).collect();
         created.sort_by(|a, b| b.cmp(a));
         created.dedup();
+        let owner = find_owner(&roots[0], sources[0]);
+        roots.iter().try_for_each(|root| create_ancestors(root))?;
+        restrict_data_dir(sources, path, owner.as_ref());
         let claim = DataDir::claim_to_restore(Arc::new(OsFileSystem), path, log_dir)?;
-        Ok(NewDataDir { claim: Some(claim), roots, created })
+        Ok(NewDataDir { claim: Some(claim), roots, created, owner })
     }
 
     /// Writes `state` and completes the directory.
@@ -58,46 +70,18 @@ impl NewDataDir {
     pub(super) fn fill(mut self, source: &Path, state: &StateMachine) -> Result<(), OfflineError> {
         let path = self.roots[0].clone();
         let id = read_id(&path)?.map_or_else(|| read_id(source), |id| Ok(Some(id)))?;
-        let owner = self.owner(source);
         // From here on, a failure leaves the directory marked as unfinished.
         let claim = self.claim.take().expect("only `fill` and `drop` take the claim");
         copy_id(source, &path)?;
         tracing::info!("writing the data directory {}", path.display());
         let _progress = Progress::timing("writing the snapshot");
         adopt(claim, id.unwrap_or(1), state).map_err(|error| other_error(error.to_string()))?;
-        match owner {
-            _ if !rustix::process::geteuid().is_root() => {}
-            Some(owner) => self.hand_to(&owner).map_err(|error| {
-                let (uid, gid) = (owner.uid(), owner.gid());
-                let remedy = format!("run `chown -R {uid}:{gid}` on it before starting the server");
-                error_at(&path, format_args!("cannot change the owner: {error}; {remedy}"))
-            })?,
-            None => tracing::info!(
-                "the files belong to root; if the server runs as another user, run `chown -R USER \
-                 {}`",
-                path.display()
-            ),
-        }
-        Ok(())
+        let paths = self.paths().map_err(|error| error_at(&path, error))?;
+        hand_over(&path, &paths, self.owner.as_ref())
     }
 
-    /// Returns the metadata of the directory that shows which user runs the server: the new
-    /// directory, its nearest existing parent, or a source that is a data directory.
-    fn owner(&self, source: &Path) -> Option<fs::Metadata> {
-        let is_old = |dir: &&Path| !self.created.iter().any(|created| created == dir);
-        let own = Some(&*self.roots[0]).filter(is_old).and_then(|dir| fs::metadata(dir).ok());
-        // Containers often get a volume that belongs to root and is writable for their group.
-        if let Some(own) = own.filter(|own| own.uid() != 0 || is_shared_with_group(own)) {
-            return Some(own);
-        }
-        let parent = self.roots[0].ancestors().skip(1).find(is_old);
-        let source = source.join(REGISTER).exists().then_some(source);
-        let others = parent.into_iter().chain(source).filter_map(|dir| fs::metadata(dir).ok());
-        others.into_iter().find(|metadata| metadata.uid() != 0)
-    }
-
-    /// Gives Pinfold's files and directories the user and group of `owner`.
-    fn hand_to(&self, owner: &fs::Metadata) -> io::Result<()> {
+    /// Returns the paths of Pinfold's files and directories.
+    fn paths(&self) -> io::Result<Vec<PathBuf>> {
         let mut paths = self.created.clone();
         for root in &self.roots {
             paths.push(root.canonicalize()?);
@@ -111,18 +95,7 @@ impl NewDataDir {
                 }
             }
         }
-        for path in paths {
-            let Ok(metadata) = path.symlink_metadata() else { continue };
-            if metadata.uid() != 0 || metadata.is_symlink() {
-                continue;
-            }
-            lchown(&path, Some(owner.uid()), Some(owner.gid()))?;
-            if owner.uid() == 0 {
-                let mode = metadata.mode() | (metadata.mode() & 0o700) >> 3;
-                fs::set_permissions(&path, fs::Permissions::from_mode(mode))?;
-            }
-        }
-        Ok(())
+        Ok(paths)
     }
 }
 
@@ -137,8 +110,16 @@ impl Drop for NewDataDir {
     }
 }
 
-fn is_shared_with_group(metadata: &fs::Metadata) -> bool {
-    metadata.gid() != 0 && metadata.mode() & 0o020 != 0
+/// Returns the metadata of the directory that shows which user runs the server: `target`, its
+/// nearest existing parent, or a source that is a data directory.
+fn find_owner(target: &Path, source: &Path) -> Option<fs::Metadata> {
+    if let Some(own) = fs::metadata(target).ok().filter(names_server_user) {
+        return Some(own);
+    }
+    let parent = target.ancestors().skip(1).find(|dir| dir.exists());
+    let source = source.join(REGISTER).exists().then_some(source);
+    let others = parent.into_iter().chain(source).filter_map(|dir| fs::metadata(dir).ok());
+    others.into_iter().find(|metadata| metadata.uid() != 0)
 }
 
 /// Returns an error if `path` is, or lies in, the log or snapshot directory of a server or backup.

@@ -71,7 +71,7 @@ pub(super) fn list(out: &mut Output, folder: &Path) -> Result<bool, OfflineError
     Ok(true)
 }
 
-/// Reads every file of a backup and replays its log. Prints the ranges that can be restored,
+/// Reads the snapshots of a backup and replays its log. Prints the ranges that can be restored,
 /// followed by any damage, and returns `true` if there is none.
 pub(super) fn verify(out: &mut Output, folder: &Path) -> Result<bool, OfflineError> {
     let directory = inspect(folder)?;

@@ -9,16 +9,19 @@ mod running;
 
 use std::fs;
 use std::io::{BufWriter, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use pinfold_state::StateMachine;
 use pinfold_state::zookeeper::{Adopted, History, password, write_snapshot};
+use rustix::process::geteuid;
 use serde_json::json;
 
 use super::image::Image;
 use super::output::{OfflineError, error_at, other_error, warn};
-use super::target::{IDENTITY_FILE, LOCK_FILE, NewDataDir};
+use super::permissions::{create_ancestors, hand_over, names_server_user, restrict_data_dir};
+use super::target::{IDENTITY_FILE, LOCK_FILE, NewDataDir, resolve};
 use crate::output::print;
 pub(super) use compression::is_snapshot;
 use files::Files;
@@ -72,7 +75,7 @@ pub(crate) fn import(
     }
     // Claim the target before the slow conversion, to fail early and to keep servers from starting
     // on the empty directory.
-    let new_dir = NewDataDir::claim(target, None)?;
+    let new_dir = NewDataDir::claim(target, None, &files.paths())?;
     let history = replay::replay(&files, options.allow_missing_logs)?;
     // The clients of an exported session have a random password, which the snapshot does not store.
     let keeps_passwords = !options.expire_sessions && !replay::is_export(&files, &history);
@@ -174,15 +177,25 @@ pub(crate) fn export(
     let snapshot = state.snapshot();
     let digest = snapshot.zookeeper_digest();
     let path = version_dir.join(format!("snapshot.{:x}", state.last_zxid()));
+    let missing = path.ancestors().filter(|ancestor| !ancestor.exists());
+    let created: Vec<PathBuf> = missing.map(Path::to_owned).collect();
+    let owner = resolve(&version_dir).metadata().ok().filter(names_server_user);
+    create_ancestors(directory)?;
+    restrict_export(&transfer.data_dir, directory, owner.as_ref());
     tracing::info!("writing the snapshot {}", path.display());
     let written = fs::create_dir_all(&version_dir).and_then(|()| {
-        let mut file = BufWriter::new(fs::File::create(&temporary)?);
+        // A leftover file would keep its permissions.
+        if temporary.symlink_metadata().is_ok() {
+            fs::remove_file(&temporary)?;
+        }
+        let mut file = BufWriter::new(fs::File::create_new(&temporary)?);
         write_snapshot(&snapshot, &mut file)?;
         file.into_inner().map_err(|error| error.into_error())?.sync_all()?;
         fs::rename(&temporary, &path)?;
         fs::File::open(&version_dir)?.sync_all()
     });
     written.map_err(|error| error_at(&path, error))?;
+    hand_over(directory, &created, owner.as_ref())?;
     requirements::warnings(&state).into_iter().for_each(warn);
     let is_resumable =
         |(id, session): &(i64, &pinfold_state::Session)| session.password == password(*id);
@@ -206,4 +219,19 @@ pub(crate) fn export(
         ))?;
     }
     Ok(())
+}
+
+/// Makes the export in `directory` as private as `source`, unless that would lock out ZooKeeper,
+/// whose user `owner` shows. Only root can give files to another user.
+fn restrict_export(source: &Path, directory: &Path, owner: Option<&fs::Metadata>) {
+    let user = geteuid();
+    if user.is_root() || owner.is_none_or(|owner| owner.uid() == user.as_raw()) {
+        restrict_data_dir(&[source], directory, owner);
+    } else {
+        warn(format_args!(
+            "{} belongs to another user, so only its permissions and the umask protect the \
+             snapshot; export as root to make the snapshot private to that user",
+            directory.display()
+        ));
+    }
 }

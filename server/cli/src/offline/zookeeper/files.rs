@@ -7,6 +7,8 @@ use crate::offline::output::{OfflineError, error_at, other_error};
 
 /// The subdirectory in which every ZooKeeper release stores its files.
 pub(super) const VERSION_DIR: &str = "version-2";
+/// The files that a member of an ensemble creates beside its snapshots when it starts.
+const EPOCH_FILES: [&str; 2] = ["currentEpoch", "acceptedEpoch"];
 
 /// The snapshots and logs of a server, oldest first, each with the zxid from its file name.
 pub(super) struct Files {
@@ -29,6 +31,24 @@ impl Files {
         }
         let (data_dir, log_dir) = (data_dir.to_owned(), log_dir.unwrap_or(data_dir).to_owned());
         Ok(Files { data_dir, log_dir, snapshots, logs })
+    }
+
+    /// Returns the two directories, followed by the files.
+    pub(super) fn paths(&self) -> Vec<&Path> {
+        let files = self.snapshots.iter().chain(&self.logs).map(|(_, path)| path.as_path());
+        [self.data_dir.as_path(), self.log_dir.as_path()].into_iter().chain(files).collect()
+    }
+
+    /// Returns `true` if a member of an ensemble has run on the snapshots, and `log_dir` is not a
+    /// separate `dataLogDir`. Unlike a standalone server, a member can accept writes without
+    /// replacing the snapshot from which it has started.
+    pub(super) fn may_have_logs_elsewhere(&self) -> bool {
+        let Some(directory) = self.snapshots.last().and_then(|(_, path)| path.parent()) else {
+            return false;
+        };
+        let has_run = EPOCH_FILES.iter().any(|name| directory.join(name).exists());
+        let logs = self.log_dir.join(VERSION_DIR).canonicalize();
+        has_run && !logs.is_ok_and(|logs| logs != directory)
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) fn replay(files: &Files, allows_missing_logs: bool) -> Result<History
     }
     let last = history.logged_zxid();
     let problem = match history.missing_zxid() {
-        _ if is_export(files, &history) => return Ok(history),
+        _ if is_export(files, &history) && !files.may_have_logs_elsewhere() => return Ok(history),
         _ if !has_transactions => format!("no transaction log follows the snapshot {last:#x}"),
         Some(zxid) => format!("the logs end at {last:#x}, but a snapshot has seen {zxid:#x}"),
         None => return Ok(history),
@@ -64,7 +64,7 @@ fn first_needed_log(files: &Files, zxid: i64) -> usize {
     files.logs.iter().rposition(is_start).unwrap_or(0)
 }
 
-/// Returns `true` if `files` are the output of `pinfold export`, which ZooKeeper has not used yet.
+/// Returns `true` if `files` hold no other data than the output of `pinfold export`.
 pub(super) fn is_export(files: &Files, history: &History) -> bool {
     history.is_from_pinfold() && files.snapshots.len() == 1 && files.logs.is_empty()
 }

@@ -3,6 +3,7 @@
 //! The storage crate tests interrupted runs and sources that change during a run.
 
 mod live_clients;
+mod permissions;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -209,3 +209,22 @@ fn compressed_snapshot_is_restored() {
     let server = start(&files.path("restored"));
     assert_eq!(RawClient::connect(&server.address()).stat("/old").czxid, 3);
 }
+
+#[test]
+fn export_that_an_ensemble_has_used_needs_its_logs() {
+    let files = ZooKeeperFiles::new();
+    let source = files.path("source");
+    let server = start(&source);
+    let client = RawClient::connect(&server.address());
+    let export = ["export", "--json", "--data-dir", source.to_str().unwrap(), "--zookeeper"];
+    json_of(&export, &[&files.path("data")]);
+    fs::write(files.path("data/version-2/SHA256SUMS"), "").unwrap();
+    files.import(json_of, &[], "unused");
+
+    fs::write(files.path("data/version-2/currentEpoch"), "2").unwrap();
+    let error = files.rejected(&[]);
+    assert!(error.contains("no transaction log follows the snapshot"), "{error}");
+    files.import(json_of, &["--log-dir"], "without-writes");
+    files.import(json_of, &["--allow-missing-logs"], "forced");
+    assert!(!accepts_derived_password(&files.path("forced"), client.id()));
+}
