@@ -23,7 +23,8 @@ use super::signals::{SHUTDOWN_SIGNALS, Signals, killed_by, propagate_status};
 use super::text::{self, write_stdout};
 use super::znodes::child;
 use super::znodes::copy::{
-    Access, FoundTree, Tree, check_acls, chroot, include_skips, is_system, keep_copyable, read_tree,
+    Access, ChangedJobs, FoundTree, Tree, check_acls, chroot, include_skips, is_system,
+    keep_copyable, read_tree,
 };
 use crate::output::Progress;
 use changes::{affected_paths, is_final, read_changes};
@@ -76,7 +77,13 @@ pub(crate) async fn follow(arguments: &Follow) -> Result<u8, Failure> {
     options.unread_event_limit = MAX_UNREAD_EVENTS;
     let source = Client::connect(options).await?;
     let target = Target::new(target, arguments.overwrite);
-    let mut mirror = Mirror { source, history: History::default(), target, has_copied: false };
+    let mut mirror = Mirror {
+        source,
+        history: History::default(),
+        target,
+        has_copied: false,
+        reported_jobs: ChangedJobs::default(),
+    };
     let result = mirror.run(arguments, &mut signals).await;
     close(&mirror.source).await;
     close(&mirror.target.client).await;
@@ -89,6 +96,8 @@ struct Mirror {
     target: Target,
     /// `true` once the initial copy is complete.
     has_copied: bool,
+    /// The jobs of the last warning.
+    reported_jobs: ChangedJobs,
 }
 
 impl Mirror {
@@ -157,6 +166,15 @@ impl Mirror {
         }
     }
 
+    /// Warns about the jobs that the copy has changed, unless that would repeat the last warning.
+    fn warn_about_jobs(&mut self) {
+        let jobs = ChangedJobs::of(&self.target.known);
+        if jobs != self.reported_jobs {
+            jobs.warn();
+            self.reported_jobs = jobs;
+        }
+    }
+
     fn renew_sessions(&mut self) {
         (self.source, self.target.client) = (self.source.living(), self.target.client.living());
     }
@@ -173,6 +191,7 @@ impl Mirror {
         };
         self.reconcile().await?;
         if !std::mem::replace(&mut self.has_copied, true) {
+            self.warn_about_jobs();
             write_stdout(&format!("the copy is complete: {} znodes\n", self.target.known.len()))?;
         }
         let Some(watch) = watch else { return Ok(ControlFlow::Break(())) };
@@ -253,6 +272,7 @@ impl Mirror {
             self.renew_sessions();
             match self.reconcile().await {
                 Ok(true) => {
+                    self.warn_about_jobs();
                     let summary = format!("both are the same: {} znodes", self.target.known.len());
                     write_stdout(&format!("{summary}; clients can switch to the copy\n"))?;
                     return Ok(());

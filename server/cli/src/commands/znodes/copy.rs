@@ -3,6 +3,7 @@
 
 mod access;
 mod counters;
+mod jobs;
 mod plan;
 mod read;
 mod write;
@@ -16,6 +17,7 @@ use super::{BATCH_SIZE, text};
 use crate::commands::Failure;
 pub(in crate::commands) use access::{Access, check_acls};
 pub(in crate::commands) use counters::{MAX_SEQUENCE, include_skips, too_large_counter};
+pub(in crate::commands) use jobs::ChangedJobs;
 pub(in crate::commands) use plan::{Plan, ZnodeWrite};
 pub(in crate::commands) use read::{
     Found, FoundTree, keep_copyable, list_tree, read_listed, read_paths, read_tree,

@@ -9,8 +9,8 @@ use pinfold_client::{Client, ErrorCode};
 use pinfold_recipes::next_sequence;
 
 use super::copy::{
-    Access, Found, FoundTree, MAX_SEQUENCE, Plan, Tree, Znode, batches, check_acls, failure_at,
-    include_skips, list_tree, parent, read_listed, read_paths, too_large_counter,
+    Access, ChangedJobs, Found, FoundTree, MAX_SEQUENCE, Plan, Tree, Znode, batches, check_acls,
+    failure_at, include_skips, list_tree, parent, read_listed, read_paths, too_large_counter,
 };
 use super::export_format::{Formatter, read_export};
 use super::{BATCH_SIZE, child, reject_masked_acl, run_at_path, text};
@@ -70,6 +70,7 @@ async fn export_subtree(client: &Client, root: &str) -> Result<(), Failure> {
     let listed = list_tree(client, root, &Progress::counting("listing znodes", None)).await?;
     let (mut formatter, mut skipped) = (Formatter::default(), BTreeSet::new());
     let progress = Progress::counting("exporting znodes", Some(listed.len()));
+    let mut jobs = ChangedJobs::default();
     let mut batches =
         batches(&listed, |(_, stat)| stat.data_length.unsigned_abs() as usize).peekable();
     while let Some(batch) = batches.next() {
@@ -87,6 +88,7 @@ async fn export_subtree(client: &Client, root: &str) -> Result<(), Failure> {
                 let (path, reason) = (text::line(path), too_large_counter(znode.sequence));
                 crate::print_error(format_args!("warning: {path}: {reason}"));
             }
+            jobs.add(path, &znode);
             let relative = path.strip_prefix(root.trim_end_matches('/')).unwrap_or(path);
             lines += &formatter.push(relative, &znode);
         }
@@ -99,6 +101,8 @@ async fn export_subtree(client: &Client, root: &str) -> Result<(), Failure> {
         }
         progress.add(batch.len());
     }
+    drop(progress);
+    jobs.warn();
     Ok(())
 }
 
@@ -134,6 +138,7 @@ pub(super) async fn import(arguments: &Import) -> Result<u8, Failure> {
             existing.append(&mut read_overwritten(client, &mut access, &znodes).await?);
         }
         let plan = Plan::new(client, &access, &znodes, &existing, &BTreeSet::new())?;
+        ChangedJobs::of(&znodes).warn();
         plan.apply(client, &mut access).await
     };
     run_at_path(session, path.as_deref().unwrap_or_default(), work).await

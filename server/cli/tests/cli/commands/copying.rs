@@ -1,5 +1,6 @@
 //! Tests that `follow`, `export` and `import` make complete copies.
 
+mod jobs;
 mod safety;
 
 use std::process::Stdio;
