@@ -134,6 +134,8 @@ def test_receipts_make_room_when_another_app_fills_the_server(tmp_path: Path) ->
         with suppress(pinfold.QuotaExceededError):
             for number in itertools.count():
                 client.create(f"/filler-{number}", bytes(2_000))
+        # No shortage removes the receipts of the last few seconds.
+        server.step_clock(6_000)
         with shop.app.worker():
             until(lambda: client.get_all_children_number("/shop/outbox/receipts") < 110)
 
