@@ -145,8 +145,9 @@ pub(crate) struct StoredOptions {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) exclusive: bool,
     /// Whether later submissions with the key depend on the exact time of the task's start.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) debounced: bool,
+    /// Earlier releases omit the field, so its absence means `true` for a task with a key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) debounced: Option<bool>,
     /// The key by which tasks of one priority take turns.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) fair: String,

@@ -40,10 +40,11 @@ impl TaskHead {
     /// Debouncing, limits, short deadlines and [`Downloads`] all depend on the exact time of the
     /// start.
     pub(crate) fn may_be_ordinary(&self, payload_bytes: usize) -> bool {
+        let is_debounced = self.options.debounced.unwrap_or(!self.options.key.is_empty());
         self.scheduling.turn == 0
             && !self.is_last_attempt()
             && !self.is_suspect()
-            && !self.options.debounced
+            && !is_debounced
             && self.options.limit.is_none()
             && delivery_timeout(self.options.limits) == OFFER_TIMEOUT
             && payload_bytes <= MAX_PREFETCHED_PAYLOAD
@@ -102,3 +103,36 @@ pub(crate) fn delivery_timeout(limits: Limits) -> Duration {
 /// The time that a worker has to report that the handler of a revoked task is still running. A
 /// responsive worker needs less than a second.
 pub(crate) const REPORT_DELAY: Duration = Duration::from_secs(2);
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::base::payload::MAX_PAYLOAD;
+    use crate::tasks::model::options::TaskOptions;
+
+    fn stored(options: TaskOptions) -> Value {
+        json!(options.max_attempts(3).head(b"", 0, MAX_PAYLOAD).unwrap())
+    }
+
+    fn may_be_ordinary(record: &Value) -> bool {
+        serde_json::from_str::<TaskHead>(&record.to_string()).unwrap().may_be_ordinary(0)
+    }
+
+    #[test]
+    fn keyed_task_is_an_offer_unless_its_record_says_otherwise() {
+        let plain = stored(TaskOptions::new());
+        assert_eq!(plain.get("debounced"), None);
+        assert!(may_be_ordinary(&plain));
+
+        let replaceable = stored(TaskOptions::new().key("k").replace(true));
+        assert_eq!(replaceable["debounced"], true);
+        assert!(!may_be_ordinary(&replaceable));
+
+        let mut keyed = stored(TaskOptions::new().key("k"));
+        assert!(may_be_ordinary(&keyed));
+        assert_eq!(keyed.as_object_mut().unwrap().remove("debounced"), Some(json!(false)));
+        assert!(!may_be_ordinary(&keyed));
+    }
+}

@@ -465,6 +465,7 @@ impl TaskOptions {
             delay: if delayed > at { self.delay_ms } else { 0 },
             ..Scheduling::default()
         };
+        let is_debounced = self.replace || self.key_lifetime()? == KeyUntil::Started;
         let options = StoredOptions {
             max: self.max_attempts,
             priority: self.priority,
@@ -488,7 +489,7 @@ impl TaskOptions {
             share_last: self.share_last_attempt,
             failure_type: None,
             exclusive: self.key_lifetime()? == KeyUntil::Finished,
-            debounced: self.replace || self.key_lifetime()? == KeyUntil::Started,
+            debounced: (is_debounced || self.key.is_some()).then_some(is_debounced),
             fair: self.fairness_key.clone(),
         };
         Ok(TaskHead {
