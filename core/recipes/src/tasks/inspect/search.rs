@@ -29,7 +29,8 @@ pub struct JobQuery {
 }
 
 impl Inspector<'_> {
-    /// Converts a query. Its task stands for all names of that task.
+    /// Converts a query. A task's current name includes its former ones, but not the reverse,
+    /// because the console can cancel or delete the selected jobs.
     pub(super) fn selection_of(&self, query: &JobQuery) -> JobSelection {
         let JobQuery { states, task, error, message, search } = query;
         let jobs = match states.is_empty() {
@@ -37,7 +38,10 @@ impl Inspector<'_> {
             false => JobSelection::new(states.iter().copied()),
         };
         let jobs = jobs.failure(error.clone(), message.clone()).text(search.clone());
-        task.iter().fold(jobs, |jobs, task| jobs.names(self.aliases().names_of([task])))
+        if task.is_none() {
+            return jobs;
+        }
+        jobs.names(self.aliases().with_former_names(task.as_slice()))
     }
 }
 

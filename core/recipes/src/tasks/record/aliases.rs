@@ -48,4 +48,12 @@ impl Aliases {
         let former = former.map(|(old, _)| old.clone());
         current.iter().map(|name| (*name).to_owned()).chain(former).collect()
     }
+
+    /// Returns `names` and the former names of those that are current. Unlike in
+    /// [`Aliases::names_of`], a former name stands only for itself, so that an operator can delete
+    /// its remaining jobs without touching those of the current name.
+    pub fn with_former_names(&self, names: &[String]) -> Vec<String> {
+        let former = self.renamed.iter().filter(|(_, new)| names.contains(new));
+        names.iter().chain(former.map(|(old, _)| old)).cloned().collect()
+    }
 }

@@ -63,7 +63,7 @@ pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
         }
     }
     with_queue(session, root, async |queue| {
-        let options = PurgeOptions::from(filters.select(&queue, job_states).await?);
+        let options = PurgeOptions::from(filters.select_for_deletion(&queue, job_states).await?);
         let options = options.states(task_states).dry_run(*dry_run);
         let progress = Progress::timing(if *dry_run { "counting jobs" } else { "purging jobs" });
         let count = queue.purge(&options).await?;

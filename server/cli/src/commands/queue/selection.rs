@@ -4,6 +4,7 @@ use clap::Args;
 use pinfold_client::Error;
 use pinfold_recipes::TaskQueue;
 use pinfold_recipes::inspect::{JobReader, JobSelection, JobState};
+use pinfold_recipes::internal::Aliases;
 
 /// The filters of `queue purge`, `queue retry` and `queue run-now`.
 #[derive(Debug, Args)]
@@ -28,12 +29,30 @@ impl Filters {
         queue: &TaskQueue,
         states: impl IntoIterator<Item = JobState>,
     ) -> Result<JobSelection, Error> {
+        self.select_by(queue, states, |aliases| aliases.names_of(&self.names)).await
+    }
+
+    /// Selects jobs like [`Filters::select`], but a former name selects only the jobs that have it.
+    pub(super) async fn select_for_deletion(
+        &self,
+        queue: &TaskQueue,
+        states: impl IntoIterator<Item = JobState>,
+    ) -> Result<JobSelection, Error> {
+        self.select_by(queue, states, |aliases| aliases.with_former_names(&self.names)).await
+    }
+
+    async fn select_by(
+        &self,
+        queue: &TaskQueue,
+        states: impl IntoIterator<Item = JobState>,
+        names: impl FnOnce(Aliases) -> Vec<String>,
+    ) -> Result<JobSelection, Error> {
         let jobs =
             self.error_types.iter().fold(JobSelection::new(states), JobSelection::error_type);
-        Ok(match self.names.is_empty() {
-            true => jobs,
-            false => jobs.names(with_aliases(queue, &self.names).await?),
-        })
+        if self.names.is_empty() {
+            return Ok(jobs);
+        }
+        Ok(jobs.names(names(queue.aliases().await?)))
     }
 }
 

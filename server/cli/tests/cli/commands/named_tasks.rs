@@ -62,6 +62,18 @@ fn commands_follow_the_aliases_of_a_task() {
 }
 
 #[test]
+fn purge_of_a_former_name_leaves_the_jobs_of_the_other_names() {
+    let server = server();
+    for name in ["mail", "send", "post"] {
+        succeed(&server, &format!("submit /q x --task {name}"));
+    }
+    let aliases = concat!(r#"{"renamed":{"send":"mail","post":"mail"}}"#, "\n");
+    assert!(run(&server, &["create", "/q/aliases", aliases]).status.success());
+    assert_eq!(succeed(&server, "purge /q --name send"), "purged 1 job");
+    assert_eq!(succeed(&server, "purge /q --name mail"), "purged 2 jobs");
+}
+
+#[test]
 fn pause_and_limit_warn_of_a_name_that_no_worker_has() {
     let server = server();
     let warning = |line: &str| {
