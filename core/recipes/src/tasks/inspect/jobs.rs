@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
+use futures::future::join;
 use pinfold_client::Error;
 use serde::Serialize;
 
@@ -16,14 +17,16 @@ use crate::tasks::model::state::{JobState, STATES, Standing};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::{WaitReason, Workforce};
 use crate::tasks::operations::metrics::counts;
-use crate::tasks::operations::scan::{Place, Scan};
-use crate::tasks::operations::status::{MAX_IN_FLIGHT, StateCounts, StateReader};
+use crate::tasks::operations::scan::{MAX_IN_FLIGHT, Place, Scan};
+use crate::tasks::operations::status::{StateCounts, StateReader};
 use crate::tasks::record::metadata::Metadata;
 use crate::tasks::record::needs::function_ability;
 use crate::tasks::record::{Cause, TaskId};
 
 /// The maximum number of jobs on a page.
 const MAX_PAGE: u16 = 1_000;
+/// The number of further jobs that a page reads ahead for each one that its filter has rejected.
+const READS_PER_REJECTION: usize = 4;
 /// The size of the records under one parent znode after which counting stops, in bytes.
 const SAMPLE_BYTES: usize = 64 << 20;
 
@@ -186,27 +189,58 @@ impl JobReader {
     /// Returns `INVALID_ARGUMENT` if the limit is out of range, and `CONNECTION_LOSS` if the page
     /// may be incomplete. Also see [`JobReader`].
     pub async fn jobs(self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
-        let (limit, selection, mut jobs) = (filter.page_len()?, filter.selection(), Vec::new());
+        let limit = filter.page_len()?;
+        let selection = filter.selection();
         let scan = self.0.scan(&selection).within(filter.numbers()).page_len(MAX_PAGE);
         let mut scan = scan.descending(filter.is_descending).without_payloads();
         let mut reader = self.0.scan(&selection).descending(filter.is_descending);
-        while jobs.len() < limit
-            && let Some(mut listed) = scan.next_page().await?
-        {
-            if filter.state.is_some() || !filter.names.is_empty() {
+
+        let is_filtered = filter.state.is_some() || !filter.names.is_empty();
+        let preselects = async { is_filtered && self.0.has_pages().await };
+        let (mut page, preselects) = join(scan.next_page(), preselects).await;
+        let mut jobs = Vec::new();
+        while let Some(mut listed) = page? {
+            if preselects {
                 listed = self.preselect(&mut scan, &listed, &selection).await?;
             }
-            let mut listed = &listed[..];
-            while !listed.is_empty() && jobs.len() < limit {
-                let len = window(&self.0.client, MAX_IN_FLIGHT.min(limit - jobs.len()));
-                let batch = listed.split_off(..len.min(listed.len())).unwrap_or_default();
-                let mut records = reader.read_tasks(batch).await?.into();
-                let selected = self.0.take_selected(&mut records, &selection).await?;
-                jobs.extend(selected.into_iter().map(|(job, it)| JobView::new(job, it)));
+            let wanted = limit - jobs.len();
+            jobs.extend(self.read_selected(&mut reader, &listed, &selection, wanted).await?);
+            if jobs.len() == limit {
+                break;
             }
+            page = scan.next_page().await;
         }
         reader.finish()?;
         scan.finish().map(|()| jobs)
+    }
+
+    /// Reads the listed jobs in order, until `wanted` of them have been selected.
+    async fn read_selected(
+        &self,
+        reader: &mut Scan<'_>,
+        mut listed: &[(TaskId, Place)],
+        selection: &JobSelection,
+        wanted: usize,
+    ) -> Result<Vec<JobView>, Error> {
+        let mut jobs = Vec::new();
+        let mut examined = 0;
+        while !listed.is_empty() && jobs.len() < wanted {
+            // The batches grow with the rejected jobs, so a rare state takes few round trips.
+            let rejected = examined - jobs.len();
+            let len = (wanted - jobs.len() + READS_PER_REJECTION * rejected).min(listed.len());
+            let (batch, rest) = listed.split_at(window(&self.0.client, len.min(MAX_IN_FLIGHT)));
+            listed = rest;
+            examined += batch.len();
+            let mut records = VecDeque::from(reader.read_tasks(batch).await?);
+            while !records.is_empty() {
+                let selected = self.0.take_selected(&mut records, selection).await?;
+                jobs.extend(
+                    selected.into_iter().map(|(job, standing)| JobView::new(job, standing)),
+                );
+            }
+        }
+        jobs.truncate(wanted);
+        Ok(jobs)
     }
 
     /// Returns the listed jobs that are selected, so that no other job's arguments are read.

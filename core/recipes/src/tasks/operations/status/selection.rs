@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::iter::from_fn;
 
 use pinfold_client::Error;
+use pinfold_client::internal::{HeadRange, read_head_page};
 
 use super::StateReader;
 use crate::base::bulk::window;
@@ -27,6 +28,15 @@ impl StateReader {
     pub(crate) async fn sync(&self) -> Result<(), Error> {
         let StateReader { client, layout, .. } = self;
         none_if_missing(retry_on_disconnect(client, || client.sync(layout.root())).await).map(drop)
+    }
+
+    /// Returns `false` if the server has no pages of headers, like Apache ZooKeeper. A listing may
+    /// then transfer all children, and a header comes only with its payload.
+    pub(crate) async fn has_pages(&self) -> bool {
+        // Such a server lists the children instead, so this asks for a znode that has few.
+        let path = self.layout.master();
+        let read = || read_head_page(&self.client, &path, HeadRange::new("", "", 0));
+        !matches!(retry_on_disconnect(&self.client, read).await, Ok(None))
     }
 
     /// Starts a scan of the places in which the selected jobs can be.

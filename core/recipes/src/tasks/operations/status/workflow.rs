@@ -1,34 +1,36 @@
 //! Reads the tasks of a workflow, and the other tasks that wait for them.
 
+use std::collections::BTreeSet;
+
+use futures::future::{join, join_all};
 use pinfold_client::Error;
 
 use super::{MAX_IN_FLIGHT, StateReader};
 use crate::base::bulk::window;
-use crate::tasks::model::task::{PLACES, TaskState};
+use crate::base::znode::none_if_unreadable;
+use crate::tasks::model::task::{FoundTask, PLACES, TaskState};
 use crate::tasks::model::workflow::{Demand, Workflow};
-use crate::tasks::operations::scan::Scan;
+use crate::tasks::operations::scan::{Place, Scan};
+use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
 
 impl StateReader {
     /// Reads `root` and everything that it depends on, after all completed writes.
     pub(crate) async fn workflow(&self, root: CompactId) -> Result<Workflow, Error> {
-        self.sync().await?;
+        let (synced, has_pages) = join(self.sync(), self.has_pages()).await;
+        synced?;
         let mut workflow = Workflow::new(root);
         loop {
-            let unread = workflow.take_unread();
-            if unread.is_empty() {
+            let unread = workflow.take_unread().into_iter().map(CompactId::expand).collect();
+            let mut level = Level { reader: self, workflow: &mut workflow, unread };
+            if level.unread.is_empty() {
                 return Ok(workflow);
             }
-            let unread = unread.into_iter().map(CompactId::expand);
-            let mut scan = Scan::new(&self.client, &self.layout, &PLACES).among(unread);
-            while let Some(page) = scan.next_page().await? {
-                for batch in page.chunks(window(&self.client, MAX_IN_FLIGHT)) {
-                    for (task, standing) in self.classify(scan.read_tasks(batch).await?).await? {
-                        workflow.add(&task, standing.state());
-                    }
-                }
+            if has_pages {
+                level.scan(&PLACES).await?;
+            } else {
+                level.read_directly().await?;
             }
-            scan.finish()?;
         }
     }
 
@@ -46,5 +48,60 @@ impl StateReader {
             }
         }
         scan.finish().map(|()| demand)
+    }
+}
+
+/// Adds the tasks at one depth of a workflow to it.
+struct Level<'a> {
+    reader: &'a StateReader,
+    workflow: &'a mut Workflow,
+    unread: BTreeSet<TaskId>,
+}
+
+impl Level<'_> {
+    /// Finds the unread tasks by listing `places`.
+    async fn scan(&mut self, places: &[TaskState]) -> Result<(), Error> {
+        let StateReader { client, layout, .. } = self.reader;
+        let mut scan = Scan::new(client, layout, places).among(self.unread.clone());
+        while let Some(page) = scan.next_page().await? {
+            self.read(&mut scan, &page).await?;
+        }
+        scan.finish()
+    }
+
+    /// Finds the unread tasks by their paths, for a server that would list the whole queue.
+    async fn read_directly(&mut self) -> Result<(), Error> {
+        let StateReader { client, layout, .. } = self.reader;
+        for place in [TaskState::Waiting, TaskState::Done, TaskState::Dead] {
+            let guesses: Vec<_> =
+                self.unread.iter().map(|task| (task.clone(), (place, String::new()))).collect();
+            self.read(&mut Scan::new(client, layout, &[place]), &guesses).await?;
+        }
+        // The rest is assigned, has moved meanwhile, or has been deleted.
+        self.scan(&[TaskState::Assigned]).await?;
+        if self.unread.len() > window(client, MAX_IN_FLIGHT) {
+            return self.scan(&PLACES).await;
+        }
+        let searches: Vec<_> = self.unread.iter().map(|task| self.reader.find(task)).collect();
+        let mut found = Vec::new();
+        for outcome in join_all(searches).await {
+            found.extend(none_if_unreadable(outcome)?.flatten());
+        }
+        self.add(found).await
+    }
+
+    async fn read(&mut self, scan: &mut Scan<'_>, tasks: &[(TaskId, Place)]) -> Result<(), Error> {
+        for batch in tasks.chunks(window(&self.reader.client, MAX_IN_FLIGHT)) {
+            self.add(scan.read_tasks(batch).await?).await?;
+        }
+        Ok(())
+    }
+
+    async fn add(&mut self, tasks: Vec<FoundTask>) -> Result<(), Error> {
+        for (task, standing) in self.reader.classify(tasks).await? {
+            self.unread.remove(&task.id);
+            self.workflow.add(&task, standing.state());
+        }
+        Ok(())
     }
 }
