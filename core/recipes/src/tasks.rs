@@ -19,6 +19,9 @@
 //! 7. `inspect` has the read-only views for the console and the Apps.
 //! 8. `memory` is the queue on which the test modes run.
 
+// Only a `layout::Creator` may create a znode, so that none can miss the queue's ACL.
+#![deny(clippy::disallowed_methods)]
+
 pub(crate) mod claim;
 pub(crate) mod handles;
 pub mod inspect;

@@ -23,6 +23,11 @@ impl InheritedAcl {
         Client { inherited_acl: Some(self.clone()), ..client.clone() }
     }
 
+    /// Returns the ACL, or `None` while it is unset.
+    pub fn get(&self) -> Option<Arc<[Acl]>> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Sets the ACL for the requests that are submitted from now on.
     pub fn set(&self, acl: Option<&[Acl]>) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = acl.map(Arc::from);
@@ -32,6 +37,6 @@ impl InheritedAcl {
 impl Client {
     /// Returns the ACL that this handle uses instead of the client's default ACL.
     pub(super) fn inherited_acl(&self) -> Option<Arc<[Acl]>> {
-        self.inherited_acl.as_ref()?.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.inherited_acl.as_ref()?.get()
     }
 }

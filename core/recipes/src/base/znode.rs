@@ -120,25 +120,26 @@ pub(crate) async fn delete_if_czxid(client: &Client, path: &str, czxid: i64) -> 
 
 /// Returns an operation that creates a persistent znode with the client's default ACL.
 pub(crate) fn create_persistent_op(path: String, data: Bytes) -> MultiOp {
-    create_op(path, data, CreateMode::Persistent)
+    create_op(path, data, CreateMode::Persistent, Acl::client_default())
 }
 
-fn create_op(path: String, data: Bytes, mode: CreateMode) -> MultiOp {
-    MultiOp::Create { path, data: Some(data), mode, acl: Acl::client_default(), ttl_ms: 0 }
+fn create_op(path: String, data: Bytes, mode: CreateMode, acl: Vec<Acl>) -> MultiOp {
+    MultiOp::Create { path, data: Some(data), mode, acl, ttl_ms: 0 }
 }
 
 /// Returns the operations that create a znode and advance it to `version` within one multi.
 pub(crate) fn create_at_version_ops(
     path: String,
     mode: CreateMode,
+    acl: Vec<Acl>,
     data: Bytes,
     version: i32,
 ) -> Vec<MultiOp> {
     if version == 0 {
-        return vec![create_op(path, data, mode)];
+        return vec![create_op(path, data, mode, acl)];
     }
     let set = |data| MultiOp::SetData { path: path.clone(), data: Some(data), version: -1 };
-    let mut ops = vec![create_op(path.clone(), Bytes::new(), mode)];
+    let mut ops = vec![create_op(path.clone(), Bytes::new(), mode, acl)];
     ops.extend((1..version).map(|_| set(Bytes::new())));
     ops.push(set(data));
     ops

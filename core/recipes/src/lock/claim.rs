@@ -102,7 +102,13 @@ impl EphemeralClaim {
     fn ops(&self, required: &str) -> Vec<MultiOp> {
         let (path, data, version) = (self.path.clone(), self.data.clone(), self.version);
         let required = MultiOp::Check { path: required.to_owned(), version: -1 };
-        let create = create_at_version_ops(path, CreateMode::Ephemeral, data, version);
+        let create = create_at_version_ops(
+            path,
+            CreateMode::Ephemeral,
+            Acl::client_default(),
+            data,
+            version,
+        );
         let fence = MultiOp::create(&self.fence, "", CreateMode::Ephemeral, &Acl::client_default());
         std::iter::once(required).chain(create).chain([fence]).collect()
     }

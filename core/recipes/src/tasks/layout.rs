@@ -38,6 +38,7 @@
 //! assignments, even if the same worker holds the task again.
 
 pub(crate) mod acl;
+mod creator;
 pub(crate) mod listing;
 
 use std::sync::Arc;
@@ -46,7 +47,7 @@ use percent_encoding::percent_decode_str;
 use pinfold_client::{Client, Error};
 
 use self::acl::QueueAcl;
-use crate::base::znode::{create_path, ensure_znodes};
+pub(crate) use self::creator::Creator;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::function_control::Setting;
 use crate::tasks::record::row_id::RowId;
@@ -286,10 +287,9 @@ impl Layout {
     /// Creates the root, its ancestors and the queue's parent znodes if they do not exist.
     pub(crate) async fn prepare(&self, client: &Client) -> Result<(), Error> {
         self.expire_acl();
-        self.inherit_acl(client).await?;
-        create_path(client, self.root()).await?;
+        self.creator(client).await?.create_path(client, self.root()).await?;
         // If the root was missing, another client may have created it with an ACL.
-        self.inherit_acl(client).await?;
+        let creator = self.creator(client).await?;
         let parents = [
             self.master(),
             self.workers(),
@@ -301,7 +301,7 @@ impl Layout {
             self.keys(),
             self.submitters(),
         ];
-        ensure_znodes(client, &parents).await
+        creator.ensure_znodes(client, &parents).await
     }
 
     /// Creates the parent znode of a worker's assignments if it does not exist.
@@ -310,7 +310,7 @@ impl Layout {
         client: &Client,
         worker: &str,
     ) -> Result<(), Error> {
-        ensure_znodes(client, &[self.assignments(worker)]).await
+        self.creator(client).await?.ensure_znodes(client, &[self.assignments(worker)]).await
     }
 }
 

@@ -30,7 +30,6 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use pinfold_client::{CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
 
 use self::error_type::LastErrorType;
@@ -40,8 +39,7 @@ use self::links::Links;
 use self::mark::Mark;
 use self::metadata::Metadata;
 use self::needs::{Needs, function_ability};
-use crate::base::payload::{decode, encode};
-use crate::base::znode::create_at_version_ops;
+use crate::base::payload::decode;
 use crate::tasks::record::compact::CompactId;
 
 /// The default maximum number of attempts for a task.
@@ -314,34 +312,17 @@ impl TaskHead {
     }
 }
 
-/// Returns the operations that create a waiting task at `path`, with an initial version derived
-/// from `head.turn`. The `layout` module explains why.
-pub(crate) fn create_task_ops(path: String, head: &TaskHead, payload: &[u8]) -> Vec<MultiOp> {
-    let record = encode(head, payload);
-    create_at_version_ops(
-        path,
-        CreateMode::Persistent,
-        record,
-        (2 * (head.scheduling.turn % 4)) as i32,
-    )
-}
-
-/// Returns the operations that create an assignment at `path`.
-pub(crate) fn create_assignment_ops(path: String, head: &TaskHead, payload: &[u8]) -> Vec<MultiOp> {
-    let record = encode(head, payload);
-    create_at_version_ops(
-        path,
-        CreateMode::Persistent,
-        record,
-        assignment_version(head.scheduling.turn),
-    )
+/// Returns the initial version of a waiting task that has had `turn` assignments. The `layout`
+/// module explains why it is not always 0.
+pub(crate) fn waiting_version(turn: u32) -> i32 {
+    (2 * (turn % 4)) as i32
 }
 
 /// Returns the initial version of a task's assignment number `turn`.
 ///
 /// Each version above 0 costs a write and a watch event, so the first assignment, which is usually
 /// the only one, starts at 0. Later assignments cycle through 4, 6, 8 and 2.
-fn assignment_version(turn: u32) -> i32 {
+pub(crate) fn assignment_version(turn: u32) -> i32 {
     match turn {
         0 | 1 => 0,
         later => 2 * ((later - 1) % 4) as i32 + 2,
@@ -675,6 +656,7 @@ fn json_prefix_len(chars: impl Iterator<Item = char>, mut room: usize) -> usize 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::payload::encode;
     use crate::base::registration::validate_id;
 
     #[test]

@@ -7,9 +7,10 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::{InvalidAcl, NoAuth};
 use pinfold_client::{Acl, AddWatchMode, Client, CreateMode, EventKind, MultiOp, Options, Perms};
 use pinfold_recipes::{
-    Barrier, Counter, DoubleBarrier, Failure, Group, KeyLimit, LeaderElection, Lock, LockingQueue,
-    NodeMode, Partitioner, PersistentNode, PriorityQueue, Queue, ReadWriteLock, Schedule,
-    Schedules, Semaphore, SubmitOptions, TaskQueue, advance_sequences, copy_tree, ensure_path,
+    AppHost, Barrier, Counter, DoubleBarrier, Failure, Group, KeyLimit, LeaderElection, Lock,
+    LockingQueue, NodeMode, Partitioner, PersistentNode, PriorityQueue, Queue, ReadWriteLock,
+    Schedule, Schedules, Semaphore, SubmitOptions, TaskQueue, advance_sequences, copy_tree,
+    ensure_path,
 };
 use pinfold_server::embedded::Server;
 
@@ -196,6 +197,23 @@ async fn clients_without_a_default_acl_give_every_znode_the_acl_of_the_queue() {
     // The application's own znodes keep the client's default.
     ensure_path(app, "/team/jobs/own").await.unwrap();
     assert_eq!(leaked.next().await.unwrap().path, "/team/jobs/own");
+}
+
+#[tokio::test]
+async fn first_worker_with_an_alias_keeps_the_queue_protected() {
+    let server = Server::start().unwrap();
+    let team = [entry_for(&server, "shop").await];
+    let client = connect(&server, "shop", Acl::open_unsafe()).await;
+    client.create("/shop", "", CreateMode::Persistent, &team).await.unwrap();
+
+    let app = AppHost::new("/shop").tasks(["new", "old"]).aliases([("old".into(), "new".into())]);
+    let _worker = app.worker().start(&client).await.unwrap();
+
+    let names = children(&client, "/shop").await;
+    assert!(names.contains(&"aliases".to_owned()), "{names:?}");
+    for name in names {
+        assert_eq!(client.get_acl(&format!("/shop/{name}")).await.unwrap().0, team, "{name}");
+    }
 }
 
 #[tokio::test]

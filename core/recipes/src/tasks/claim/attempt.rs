@@ -15,12 +15,12 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::policy::ClaimTicket;
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::master::backlog::Ready;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
-use crate::tasks::record::{TaskId, assigned_head, create_assignment_ops};
+use crate::tasks::record::{TaskId, assigned_head};
 
 /// The arguments for claiming one task for one worker.
 pub(super) struct ClaimAttempt {
@@ -55,6 +55,7 @@ impl ClaimAttempt {
     /// Returns an error if the session ends or the server rejects a request.
     pub(super) fn start(
         self,
+        creator: &Creator,
         ready: &Ready,
     ) -> impl Future<Output = Result<ClaimOutcome, Error>> + Send + use<> {
         let path = self.layout.assignment(&self.worker, &self.task);
@@ -64,7 +65,7 @@ impl ClaimAttempt {
             MultiOp::Check { path: self.layout.worker(&self.worker), version: -1 },
             MultiOp::Delete { path: self.layout.task(&self.task), version: ready.version },
         ];
-        ops.extend(create_assignment_ops(path.clone(), &head, &payload));
+        ops.extend(creator.assignment_ops(path.clone(), &head, &payload));
         let (is_paced, written) = (bulk::is_paced(&ops), bulk::multi(&self.client, ops));
         // The reads would overtake a write that waits for room.
         let verified = (!is_paced).then(|| self.verify(&path));

@@ -82,8 +82,8 @@ impl Claimants {
         retry_on_disconnect(client, || layout.prepare(client)).await?;
         retry_on_disconnect(client, || layout.prepare_assignments(client, worker)).await?;
         let head = WorkerHead { abilities: abilities.to_vec(), ..WorkerHead::with_links() };
-        let registration =
-            Registration::register(client, &layout.worker(worker), &head, b"").await?;
+        let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
+        let registration = creator.register(client, &layout.worker(worker), &head).await?;
         let registration = registration.with_companion(layout.assignments(worker));
         let since = Some(registration.czxid());
         retry_on_disconnect(client, || reclaim_orphans(client, layout, worker, since)).await?;

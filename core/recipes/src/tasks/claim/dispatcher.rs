@@ -26,7 +26,7 @@ use crate::tasks::claim::attempt::{ClaimAttempt, ClaimOutcome};
 use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::orphans::reclaim_orphans;
 use crate::tasks::claim::policy::ClaimPolicy;
-use crate::tasks::layout::{Layout, QueueNode};
+use crate::tasks::layout::{Creator, Layout, QueueNode};
 use crate::tasks::master::backlog::hidden::HiddenTasks;
 use crate::tasks::master::backlog::{AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready};
 use crate::tasks::master::graph::Graph;
@@ -223,9 +223,7 @@ impl Dispatcher {
             // functions that have been paused meanwhile.
             return Ok(());
         }
-        if self.backlog.fronts().next().is_some() {
-            self.layout.inherit_acl(&self.client).await?;
-        }
+        let creator = self.layout.creator(&self.client).await?;
         self.policy.begin_pass(&self.backlog, Instant::now());
         self.exchange_registrations().await?;
         // Start no claim for a cancelled call, because its caller may already be in `settled`.
@@ -234,7 +232,7 @@ impl Dispatcher {
         self.requests.retain(|request| !request.reply.is_closed());
         for request in std::mem::take(&mut self.requests) {
             match self.pick_task(&request) {
-                Some(ready) => self.begin_claim(request, &ready),
+                Some(ready) => self.begin_claim(&creator, request, &ready),
                 None => self.requests.push(request),
             }
         }
@@ -250,7 +248,7 @@ impl Dispatcher {
         for ClaimRequest { worker, abilities, registration, .. } in &self.requests {
             if let Some(is_checked @ false) = self.paused_workers.get_mut(worker) {
                 if is_generated(worker) {
-                    pause_marker::adopt(&self.client, &self.layout.paused_worker(worker)).await?;
+                    pause_marker::adopt(&self.client, &self.layout, worker).await?;
                 }
                 *is_checked = true;
             }
@@ -568,7 +566,7 @@ impl Dispatcher {
 
     /// Starts claiming a task and removes it from the backlog. If the task returns to the queue
     /// later, the watch adds it again.
-    fn begin_claim(&mut self, request: ClaimRequest, ready: &Ready) {
+    fn begin_claim(&mut self, creator: &Creator, request: ClaimRequest, ready: &Ready) {
         self.backlog.remove(&ready.task);
         let attempt = ClaimAttempt {
             client: self.client.clone(),
@@ -580,7 +578,7 @@ impl Dispatcher {
             ticket: self.policy.issue_ticket(&request.worker, ready, Instant::now()),
             in_transit: self.transits.begin(),
         };
-        let (task, outcome) = (ready.task.clone(), attempt.start(ready));
+        let (task, outcome) = (ready.task.clone(), attempt.start(creator, ready));
         self.attempts.push(Box::pin(async move { (request, task, outcome.await) }));
     }
 

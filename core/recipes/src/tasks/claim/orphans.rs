@@ -8,7 +8,7 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::{create_persistent_op, none_if_unreadable};
+use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::reclaim::{Keep, Reclaim, vanished_failure};
 use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskId};
@@ -31,7 +31,8 @@ pub(super) async fn reclaim_orphans(
         Some(czxid) => (vec![MultiOp::Check { path, version: -1 }], Keep::Since(czxid)),
         // These two operations make a multi fail if the worker is registered.
         None => {
-            let create = create_persistent_op(path.clone(), Bytes::new());
+            let creator = layout.creator(client).await?;
+            let create = creator.persistent_op(path.clone(), Bytes::new());
             (vec![create, MultiOp::Delete { path, version: -1 }], Keep::Nothing)
         }
     };

@@ -103,8 +103,7 @@ impl TaskQueue {
     /// Creates a handle to the queue under `root`. The first submission or claim creates the root
     /// znode.
     pub fn new(client: Client, root: &str) -> TaskQueue {
-        let layout = Layout::new(root);
-        let inner = Inner::new(layout.attach(&client.living()), layout, Arc::default());
+        let inner = Inner::new(client.living(), Layout::new(root), Arc::default());
         TaskQueue { inner: Arc::new(Mutex::new(Arc::new(inner))) }
     }
 

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Client, CreateMode, Error, MultiOp, Outcome};
+use pinfold_client::{Client, Error, MultiOp, Outcome};
 
 use crate::base::bulk;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::invalid_argument;
-use crate::base::znode::{create_at_version_ops, create_path, none_if_missing, none_if_unreadable};
+use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::handles::queue::{TaskQueue, only_task};
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::schedule::definition::{Overlap, Schedule, ScheduleDefinition};
 use crate::tasks::model::schedule::record::{ScheduleRecord, ScheduleStatus};
 use crate::tasks::operations::clock::now;
@@ -44,8 +44,7 @@ pub struct Schedules {
 impl Schedules {
     /// Creates a handle to the schedules of the queue under `root`.
     pub fn new(client: Client, root: &str) -> Schedules {
-        let layout = Layout::new(root);
-        Schedules { client: layout.attach(&client), layout }
+        Schedules { client, layout: Layout::new(root) }
     }
 
     /// Adds a schedule, or replaces the schedule with the same name.
@@ -220,10 +219,10 @@ impl Schedules {
     }
 
     async fn create(&self, path: &str, data: Bytes) -> Result<(), Error> {
-        self.layout.inherit_acl(&self.client).await?;
-        let created = self.client.multi(self.create_ops(path, data)).await;
+        let creator = self.layout.creator(&self.client).await?;
+        let created = self.client.multi(self.create_ops(&creator, path, data)).await;
         if created.as_ref().is_err_and(|error| error.is(NoNode)) {
-            create_path(&self.client, &self.layout.schedules()).await?;
+            creator.create_path(&self.client, &self.layout.schedules()).await?;
         }
         created.map(drop)
     }
@@ -233,10 +232,10 @@ impl Schedules {
     /// The name may have belonged to a schedule that was deleted, and a master may still remember
     /// that schedule's version. If the new znode had the same version, the master would mistake the
     /// new schedule for the old one.
-    pub(super) fn create_ops(&self, path: &str, data: Bytes) -> Vec<MultiOp> {
+    pub(super) fn create_ops(&self, creator: &Creator, path: &str, data: Bytes) -> Vec<MultiOp> {
         let mut random = [0];
         let version = if self.client.fill_random(&mut random) { random[0] % 8 } else { 0 };
-        create_at_version_ops(path.to_owned(), CreateMode::Persistent, data, version.into())
+        creator.versioned_ops(path.to_owned(), data, version.into())
     }
 
     /// Syncs, then returns the schedule at `path` and the version of its znode.

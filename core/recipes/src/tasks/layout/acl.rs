@@ -8,14 +8,15 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared, WeakShared};
 use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth, ThrottledOp};
 use pinfold_client::internal::{InheritedAcl, has_default_acl};
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome, Perms};
+use pinfold_client::{Acl, Client, Error, MultiOp, Outcome, Perms};
 use tokio::time::Instant;
 
-use super::Layout;
+use super::{Creator, Layout};
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{copyable_acl, parent};
 
@@ -67,25 +68,49 @@ enum Verdict {
 struct Warned(Mutex<BTreeSet<String>>);
 
 impl Layout {
-    /// Returns the handle of `client` with which to create the queue's znodes.
-    pub(crate) fn attach(&self, client: &Client) -> Client {
-        self.acl.inherited.attach(client)
-    }
-
-    /// Returns `true` if [`Layout::inherit_acl`] would send a request.
-    pub(crate) fn is_acl_stale(&self, client: &Client) -> bool {
-        !has_default_acl(client) && self.state().fresh_until.is_none_or(|at| at <= Instant::now())
-    }
-
-    /// Brings the ACL of the [attached](Layout::attach) handles up to date, and warns once if it is
-    /// more open than the queue. Call this method before you create znodes.
+    /// Returns the creator of the queue's znodes. Reads the ACL first if the copy has expired.
     ///
     /// # Errors
     /// Returns an error if the connection is lost or the session ends.
-    pub(crate) async fn inherit_acl(&self, client: &Client) -> Result<(), Error> {
+    pub(crate) async fn creator(&self, client: &Client) -> Result<Creator, Error> {
+        let creator = self.probe_creator(client).await?;
+        self.warn_if_exposed(client);
+        Ok(creator)
+    }
+
+    /// Returns the result of [`Layout::creator`], or `None` if that would send a request.
+    pub(crate) fn try_creator(&self, client: &Client) -> Option<Creator> {
+        if self.is_acl_stale(client) {
+            return None;
+        }
+        self.warn_if_exposed(client);
+        Some(Creator::new(self.acl.inherited.clone()))
+    }
+
+    /// Returns a creator for a znode that the same multi deletes, and that needs no warning.
+    pub(crate) async fn probe_creator(&self, client: &Client) -> Result<Creator, Error> {
         self.refresh_acl(client).await?;
-        let Some(reason) = self.state().exposure.take() else { return Ok(()) };
-        let (warned, root) = (client.session_local::<Warned>(), self.root());
+        Ok(Creator::new(self.acl.inherited.clone()))
+    }
+
+    /// Returns the creator for a pause or a limit, which uses the queue's ACL even if the client
+    /// has a default ACL. A pause that the masters and workers cannot read would have no effect.
+    pub(crate) async fn control_creator(&self, client: &Client) -> Result<Creator, Error> {
+        match self.find_acl(client).await? {
+            (_, Found::Acl(acl)) => Ok(Creator::with_acl(&acl)),
+            _ => self.creator(client).await,
+        }
+    }
+
+    fn is_acl_stale(&self, client: &Client) -> bool {
+        !has_default_acl(client) && self.state().fresh_until.is_none_or(|at| at <= Instant::now())
+    }
+
+    /// Warns once for each session if new znodes are more open than the queue.
+    fn warn_if_exposed(&self, client: &Client) {
+        let Some(reason) = self.state().exposure.take() else { return };
+        let warned = client.session_local::<Warned>();
+        let root = self.root();
         if warned.0.lock().unwrap_or_else(PoisonError::into_inner).insert(root.to_owned()) {
             tracing::warn!(
                 root,
@@ -94,10 +119,9 @@ impl Layout {
                  existing znodes"
             );
         }
-        Ok(())
     }
 
-    /// Updates the ACL like [`Layout::inherit_acl`], but logs no warning.
+    /// Reads the ACL if the copy has expired.
     pub(crate) async fn refresh_acl(&self, client: &Client) -> Result<(), Error> {
         while self.is_acl_stale(client) {
             match self.join_read(client).await {
@@ -106,15 +130,6 @@ impl Layout {
             }
         }
         Ok(())
-    }
-
-    /// Returns the ACL for a pause or a limit, which is the queue's even if the client has a
-    /// default ACL. A pause that the masters and workers cannot read would have no effect.
-    pub(crate) async fn control_acl(&self, client: &Client) -> Result<Vec<Acl>, Error> {
-        match self.find_acl(client).await? {
-            (_, Found::Acl(acl)) => Ok(acl),
-            _ => self.inherit_acl(client).await.map(|()| Acl::client_default()),
-        }
     }
 
     /// Makes the next update read the ACL.
@@ -251,10 +266,11 @@ async fn check_ancestors(client: &Client, root: &str) -> Result<Verdict, Error> 
 async fn try_acl(client: &Client, parent: &str, acl: &[Acl]) -> Result<Option<Error>, Error> {
     let probe = format!("{}/acl-probe", parent.trim_end_matches('/'));
     let child = format!("{probe}/child");
+    let creator = Creator::with_acl(acl);
     let ops = vec![
-        MultiOp::create(&probe, "", CreateMode::Persistent, acl),
+        creator.persistent_op(probe.clone(), Bytes::new()),
         MultiOp::set(&probe, "", -1),
-        MultiOp::create(&child, "", CreateMode::Persistent, acl),
+        creator.persistent_op(child.clone(), Bytes::new()),
         MultiOp::delete(&child, -1),
         MultiOp::check(&probe, i32::MAX),
     ];

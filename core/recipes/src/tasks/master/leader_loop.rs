@@ -236,7 +236,7 @@ impl LeaderLoop<'_> {
                 }
             }
             let room = if disconnected { 0 } else { max_in_flight - in_flight.len() };
-            unsent.take(room).for_each(|action| requests.send(action, &mut in_flight));
+            unsent.send(room, |creator, action| requests.send(creator, action, &mut in_flight));
             if disconnected {
                 scheduler.on_disconnected(self.blind_since());
                 fetches.clear();

@@ -25,7 +25,7 @@ use crate::base::session::{
 use crate::lock::election::{LeaderElection, Leadership};
 use crate::lock::lock_queue::LockQueue;
 use crate::lock::naming::MASTER;
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::expiry::Policy;
@@ -152,7 +152,7 @@ impl Master {
         let MasterBuilder { options, max_results } = builder;
         let options = MasterOptions { id: resolve_id(client, &options.id)?, ..options };
         let layout = Layout::new(root);
-        let client = &layout.attach(&client.living());
+        let client = &client.living();
         prepare(client, &layout).await?;
         let events =
             Arc::new(EventQueue::with_pinned(|event| matches!(event, MasterEvent::Asked(_))));
@@ -224,9 +224,10 @@ impl Drop for Master {
 }
 
 /// Creates the queue's znodes, as soon as there is room for them.
-async fn prepare(client: &Client, layout: &Layout) -> Result<(), Error> {
+async fn prepare(client: &Client, layout: &Layout) -> Result<Creator, Error> {
     let prepare = || retry_on_disconnect(client, || layout.prepare(client));
-    retry_until_room("create the queue", prepare).await
+    retry_until_room("create the queue", prepare).await?;
+    retry_on_disconnect(client, || layout.creator(client)).await
 }
 
 /// The delay before the master rejoins the election. It applies when another client has deleted one
@@ -310,10 +311,11 @@ impl Candidacy {
     /// The `Leadership` is stored in `leadership`. This allows the caller to resign even after
     /// dropping this future.
     async fn term(&self, leadership: &mut Option<Leadership>) -> TermEnd {
-        if let Err(error) = prepare(&self.client, &self.layout).await {
-            return TermEnd::Failed(error);
-        }
-        let queue = LockQueue::new(self.client.clone(), &self.layout.master(), MASTER);
+        let client = match prepare(&self.client, &self.layout).await {
+            Ok(creator) => creator.attach(&self.client),
+            Err(error) => return TermEnd::Failed(error),
+        };
+        let queue = LockQueue::new(client, &self.layout.master(), MASTER);
         let election = LeaderElection { queue, priority: None };
         let data = Bytes::from(self.options.id.clone());
         let campaign = || election.campaign(data.clone());

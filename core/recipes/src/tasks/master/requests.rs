@@ -13,15 +13,15 @@ use futures::future::{FutureExt, try_join_all};
 use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
 use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::internal::{HeadPage, HeadRange, read_head_page};
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
+use pinfold_client::{Client, CreateMode, Error, MultiOp, Stat};
 use tokio::sync::Semaphore;
 
 use crate::base::bulk::{self, PendingWrite, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::{create_persistent_op, none_if_missing};
-use crate::tasks::layout::Layout;
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::master::backlog::{Expired, PageRequest, Ready, decode_ready};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{WindowWrite, WriteKind};
@@ -39,8 +39,7 @@ use crate::tasks::operations::settlement::{
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{
-    Cause, DeadHead, TaskHead, TaskId, WorkerHead, assigned_head, create_assignment_ops,
-    worker_head,
+    Cause, DeadHead, TaskHead, TaskId, WorkerHead, assigned_head, worker_head,
 };
 
 /// The maximum number of `assign/<id>` znodes that are deleted concurrently. Vanished workers may
@@ -169,19 +168,19 @@ impl<'a> Requests<'a> {
 
     /// Starts executing an action. The server applies assignments and writes of windows in the
     /// order in which they were planned.
-    pub(crate) fn send(&self, action: Action, in_flight: &mut InFlight) {
+    pub(crate) fn send(&self, creator: &Creator, action: Action, in_flight: &mut InFlight) {
         let request = match action {
             Action::Emit(_) | Action::Fetch(_) => return,
             Action::Assign { worker, ready, windows } => {
-                let pending = self.assign(&worker, &ready, &windows);
+                let pending = self.assign(creator, &worker, &ready, &windows);
                 let write = OrderedWrite::Assignment { worker, ready };
                 return in_flight.writes.push_back((write, pending));
             }
             Action::WriteWindows(writes) => {
-                let pending = self.write_windows(&writes);
+                let pending = self.write_windows(creator, &writes);
                 return in_flight.writes.push_back((OrderedWrite::Windows(writes), pending));
             }
-            Action::CreateWindowParent => self.create_parent(&self.layout.limits()),
+            Action::CreateWindowParent => self.create_parent(creator, &self.layout.limits()),
             Action::FetchPage(request) => self.fetch_page(request),
             Action::ReadControls => self.read_controls(),
             Action::ReadWorker { worker } => self.read_worker(worker),
@@ -206,7 +205,7 @@ impl<'a> Requests<'a> {
             Action::ReadDead { task } => self.read_dead(task),
             Action::ReadOutcome { worker, task } => self.read_outcome(worker, task),
             Action::CreateAssignmentParent { worker } => {
-                self.create_parent(&self.layout.assignments(&worker))
+                self.create_parent(creator, &self.layout.assignments(&worker))
             }
             Action::DeleteAssignmentParents { workers } => self.delete_assignment_parents(workers),
         };
@@ -238,7 +237,13 @@ impl<'a> Requests<'a> {
         Box::pin(async move { Reply::PageFetched(request, pending.await) })
     }
 
-    fn assign(&self, worker: &str, ready: &Ready, windows: &[WindowWrite]) -> PendingWrite {
+    fn assign(
+        &self,
+        creator: &Creator,
+        worker: &str,
+        ready: &Ready,
+        windows: &[WindowWrite],
+    ) -> PendingWrite {
         let mut head = assigned_head(&ready.head, now(self.client));
         head.scheduling.offer = ready.head.scheduling.offer;
         head.scheduling.ordinary = ready.head.scheduling.ordinary;
@@ -252,23 +257,23 @@ impl<'a> Requests<'a> {
             MultiOp::Check { path: self.layout.worker(worker), version: -1 },
             MultiOp::Delete { path: self.layout.task(&ready.task), version: ready.version },
         ];
-        let creation = create_assignment_ops(assignment, &head, &ready.payload);
-        let ops =
-            removal.into_iter().chain(creation).chain(windows.iter().map(|it| self.window_op(it)));
+        let creation = creator.assignment_ops(assignment, &head, &ready.payload);
+        let windows = windows.iter().map(|write| self.window_op(creator, write));
+        let ops = removal.into_iter().chain(creation).chain(windows);
         bulk::multi_in_order(self.client, ops.collect())
     }
 
-    fn window_op(&self, WindowWrite { kind, record }: &WindowWrite) -> MultiOp {
+    fn window_op(&self, creator: &Creator, WindowWrite { kind, record }: &WindowWrite) -> MultiOp {
         let path = self.layout.window(&record.key, record.period_ms);
         match kind {
-            WriteKind::Create => create_persistent_op(path, encode(record, b"")),
+            WriteKind::Create => creator.persistent_op(path, encode(record, b"")),
             WriteKind::Set => MultiOp::set(path, encode(record, b""), -1),
             WriteKind::Delete => MultiOp::Delete { path, version: -1 },
         }
     }
 
-    fn write_windows(&self, writes: &[WindowWrite]) -> PendingWrite {
-        let ops = writes.iter().map(|write| self.window_op(write));
+    fn write_windows(&self, creator: &Creator, writes: &[WindowWrite]) -> PendingWrite {
+        let ops = writes.iter().map(|write| self.window_op(creator, write));
         let ops = std::iter::once(self.check.clone()).chain(ops).collect();
         bulk::multi_in_order(self.client, ops)
     }
@@ -424,9 +429,8 @@ impl<'a> Requests<'a> {
 
     /// Creates a parent znode that an assignment needs. The request is sent at once, so that it
     /// precedes the next assignment.
-    fn create_parent(&self, path: &str) -> Request {
-        let acl = Acl::client_default();
-        let pending = self.client.create(path, Bytes::new(), CreateMode::Persistent, &acl);
+    fn create_parent(&self, creator: &Creator, path: &str) -> Request {
+        let pending = creator.create(self.client, path, Bytes::new(), CreateMode::Persistent);
         Box::pin(async move {
             match pending.await {
                 Err(error) if !error.is(NodeExists) => Reply::Event(Err(error)),
@@ -495,7 +499,8 @@ pub(crate) async fn decode_task(
         Err(reason) => reason,
     };
     let delete = MultiOp::Delete { path: layout.task(task), version: stat.version };
-    let dead = unreadable_letter_op(client, layout, task, &data, reason);
+    let creator = layout.creator(client).await?;
+    let dead = unreadable_letter_op(&creator, client, layout, task, &data, reason);
     let ops = check.cloned().into_iter().chain([delete, dead]).collect();
     Box::pin(commit_settlement(client, layout, task, ops)).await.map(|_| None)
 }

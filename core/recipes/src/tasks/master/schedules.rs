@@ -26,7 +26,7 @@ use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::overlap::{LatestTasks, submission_id};
-use crate::tasks::operations::submission::{Admission, new_task_op, new_task_path};
+use crate::tasks::operations::submission::{Admission, new_task_path};
 use crate::tasks::record::TaskHead;
 
 /// Submits the tasks of all schedules, using one multi for each due time.
@@ -246,10 +246,10 @@ impl<'a> Submitter<'a> {
         task.options.exclusive |= record.overlap() == Overlap::Skip;
         let task = [(task, payload.clone())];
         self.admission.lock().await.admit_to_quota((self.client, self.layout), task.iter()).await?;
-        self.layout.inherit_acl(self.client).await?;
+        let creator = self.layout.creator(self.client).await?;
         let path = new_task_path(self.client, self.layout).await?;
         let mut ops = self.update_ops(name, record, version);
-        ops.push(new_task_op(path, &task[0].0, payload));
+        ops.push(creator.new_task_op(path, &task[0].0, payload));
         let submitted = bulk::multi(self.client, ops).await;
         self.latest.on_submit_reply(name, &submitted);
         submitted.map(drop)

@@ -15,7 +15,7 @@ use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::znode::none_if_missing;
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::NewDeadLetter;
 use crate::tasks::operations::discards::has_succeeded;
@@ -127,17 +127,29 @@ impl WaitingRecord {
     }
 
     /// Returns the operations that store `result` for a task that has returned an output.
-    pub(crate) fn forward_ops(&self, layout: &Layout, result: Bytes, now_ms: i64) -> Vec<MultiOp> {
+    pub(crate) fn forward_ops(
+        &self,
+        creator: &Creator,
+        layout: &Layout,
+        result: Bytes,
+        now_ms: i64,
+    ) -> Vec<MultiOp> {
         let WaitingRecord { task, head, payload, stat } = self;
         let (worker, record) =
             (head.options.links.forwarding_worker(), (head.clone(), payload.clone()));
         let held_task = HeldTask::new(layout, worker, task, record, stat);
-        held_task.destination_ops(&Settlement::Done(result), head.scheduling.progress, now_ms)
+        held_task.destination_ops(
+            creator,
+            &Settlement::Done(result),
+            head.scheduling.progress,
+            now_ms,
+        )
     }
 
     /// Returns the operations that create the dead letter of a task that fails because of `input`.
     pub(crate) fn failure_ops(
         &self,
+        creator: &Creator,
         layout: &Layout,
         input: CompactId,
         Consequence { reason, trace, error_type, dead_input }: &Consequence,
@@ -161,7 +173,7 @@ impl WaitingRecord {
             by,
             now_ms,
         };
-        let mut ops = letter.ops_with_input(layout, dead_input.map(|_| input));
+        let mut ops = letter.ops_with_input(creator, layout, dead_input.map(|_| input));
         // If the input is retried first, the task must stay waiting.
         let path = layout.dead_letter(&input.expand());
         ops.extend(dead_input.map(|(version, _)| MultiOp::Check { path, version }));
@@ -250,7 +262,8 @@ impl StepRunner {
             read => match decode::<ResultHead>(&read?.0) {
                 Err(problem) => format!("cannot read input {}: {problem}", input.expand()),
                 Ok((_, result)) => {
-                    let ops = waiting.forward_ops(layout, result, now(client));
+                    let creator = layout.creator(client).await?;
+                    let ops = waiting.forward_ops(&creator, layout, result, now(client));
                     return self.replace(&waiting, ops).await;
                 }
             },
@@ -331,7 +344,9 @@ impl StepRunner {
         input: CompactId,
         consequence: &Consequence,
     ) -> Result<(), Error> {
-        let ops = waiting.failure_ops(&self.layout, input, consequence, now(&self.client));
+        let creator = self.layout.creator(&self.client).await?;
+        let ops =
+            waiting.failure_ops(&creator, &self.layout, input, consequence, now(&self.client));
         self.replace(&waiting, ops).await
     }
 

@@ -11,7 +11,7 @@ use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::Location;
 use crate::tasks::operations::settlement::{AttemptFailure, HeldTask, Misfit, Settlement};
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{TaskHead, TaskId, assigned_head, create_assignment_ops};
+use crate::tasks::record::{TaskHead, TaskId, assigned_head};
 use crate::{AttemptDetails, Failure, HandlerOutcome, TaskProgress};
 
 /// The ID of the worker that stands for all callers.
@@ -44,7 +44,7 @@ impl MemoryQueue {
         let (head, payload) = self.can_start(task).then(|| self.waiting_task(task))??;
         let head = assigned_head(&head, self.now_ms);
         let path = self.layout.assignment(WORKER, task);
-        self.write(agenda, task, create_assignment_ops(path, &head, &payload));
+        self.write(agenda, task, self.creator.assignment_ops(path, &head, &payload));
         let (token, details) = (self.tasks.get(task)?.token, AttemptDetails::of(&head));
         match self.with_results(&head, &payload) {
             Ok(payload) => Some(Attempt { attempt: head.attempt, token, payload, details }),
@@ -112,7 +112,11 @@ impl MemoryQueue {
 
     fn settle(&mut self, agenda: &mut Agenda, task: &TaskId, token: i64, settlement: &Settlement) {
         let Some(held) = self.held_task(task, token) else { return };
-        self.write(agenda, task, held.destination_ops(settlement, false, self.now_ms));
+        self.write(
+            agenda,
+            task,
+            held.destination_ops(&self.creator, settlement, false, self.now_ms),
+        );
         if *settlement == Settlement::Declined {
             self.skip(task, "its handler gave it back");
         } else if agenda.ready.back() == Some(task) {

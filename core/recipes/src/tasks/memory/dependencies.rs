@@ -55,7 +55,7 @@ impl MemoryQueue {
             }
             Work::Forward(input) => match (self.dependent(task, input), self.result_of(input)) {
                 (Some(waiting), Some(result)) => {
-                    let ops = waiting.forward_ops(&self.layout, result, self.now_ms);
+                    let ops = waiting.forward_ops(&self.creator, &self.layout, result, self.now_ms);
                     self.write(agenda, &waiting.task, ops);
                 }
                 _ => self.fail(agenda, task, input, &Consequence::of_missing(input)),
@@ -84,7 +84,7 @@ impl MemoryQueue {
 
     fn fail(&mut self, agenda: &mut Agenda, task: CompactId, input: CompactId, why: &Consequence) {
         if let Some(waiting) = self.dependent(task, input) {
-            let ops = waiting.failure_ops(&self.layout, input, why, self.now_ms);
+            let ops = waiting.failure_ops(&self.creator, &self.layout, input, why, self.now_ms);
             self.write(agenda, &waiting.task, ops);
         }
     }

@@ -10,7 +10,7 @@ use super::submission::NewTask;
 use super::{Agenda, Step};
 use crate::base::payload::decode;
 use crate::tasks::handles::progress::TaskProgress;
-use crate::tasks::layout::{Layout, QueueNode};
+use crate::tasks::layout::{Creator, Layout, QueueNode};
 use crate::tasks::master::graph::Graph;
 use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
@@ -22,6 +22,7 @@ use crate::tasks::record::{Cause, TaskHead, TaskId};
 #[derive(Debug)]
 pub struct MemoryQueue {
     pub(super) layout: Layout,
+    pub(super) creator: Creator,
     pub(super) is_eager: bool,
     pub(super) is_paused: bool,
     pub(super) paused_functions: HashSet<String>,
@@ -65,6 +66,7 @@ impl MemoryQueue {
     pub fn new(root: &str, is_eager: bool) -> MemoryQueue {
         MemoryQueue {
             layout: Layout::new(root),
+            creator: Creator::in_memory(),
             is_eager,
             is_paused: false,
             paused_functions: HashSet::new(),
@@ -128,7 +130,7 @@ impl MemoryQueue {
             by: String::new(),
             now_ms: self.now_ms,
         };
-        let ops = letter.ops(&self.layout);
+        let ops = letter.ops(&self.creator, &self.layout);
         self.write(agenda, task, ops);
         self.follow_dependencies(agenda);
         true

@@ -33,7 +33,7 @@ impl MemoryQueue {
             if !self.take_key(&head.options.key, &next) {
                 continue;
             }
-            self.write(agenda, &next, letter.retry_ops(&self.layout, &head));
+            self.write(agenda, &next, letter.retry_ops(&self.creator, &self.layout, &head));
             let dependents = failed_by.remove(&CompactId::of(&next)).unwrap_or_default();
             todo.extend(dependents.into_iter().map(|dependent| (dependent, false)));
             revived.insert(next);

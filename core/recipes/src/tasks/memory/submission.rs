@@ -15,7 +15,7 @@ use crate::tasks::operations::submission::{
     SubmittedTask, check_payload_of_batch, is_first_attempt,
 };
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
+use crate::tasks::record::{TaskHead, TaskId};
 
 /// A valid batch whose tasks have not all been stored.
 #[derive(Debug)]
@@ -129,7 +129,7 @@ impl MemoryQueue {
         (head, payload): (&TaskHead, &Bytes),
         call: Option<usize>,
     ) {
-        self.write(agenda, task, create_task_ops(self.layout.task(task), head, payload));
+        self.write(agenda, task, self.creator.task_ops(self.layout.task(task), head, payload));
         let (payload, pending) = self.with_available_results(head, payload);
         agenda.changes.push_back(Step::Stored {
             task: task.to_string(),

@@ -31,8 +31,10 @@ pub(crate) async fn declare_aliases(
             Some((_, stat)) => client.set(&path, declared.encode(), stat.version).await.map(drop),
             None => {
                 layout.prepare(client).await?;
-                let (mode, acl) = (CreateMode::Persistent, layout.control_acl(client).await?);
-                client.create(&path, declared.encode(), mode, &acl).await.map(drop)
+                let creator = layout.control_creator(client).await?;
+                let created =
+                    creator.create(client, &path, declared.encode(), CreateMode::Persistent);
+                created.await.map(drop)
             }
         };
         match written {

@@ -17,9 +17,9 @@ use pinfold_client::{Client, Error, MultiOp, Stat};
 
 use crate::base::bulk::{read_each, split_into_batches, window};
 use crate::base::session::claim_lost;
-use crate::base::znode::{create_persistent_op, ensure_znodes, none_if_missing};
-use crate::tasks::layout::Layout;
+use crate::base::znode::none_if_missing;
 use crate::tasks::layout::listing::FULL_PAGE;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::discards::{Ending, ending};
 use crate::tasks::operations::inputs::keep_ids;
 use crate::tasks::operations::locate::{Location, is_gone, locate};
@@ -113,11 +113,11 @@ impl CallReceiptStore<'_> {
         };
         // Receipts know their parent and their tasks by ID, so a replay must not change one.
         keep_ids(client, layout).await?;
-        layout.inherit_acl(client).await?;
-        ensure_znodes(client, &[layout.receipts()]).await?;
+        let creator = layout.creator(client).await?;
+        creator.ensure_znodes(client, &[layout.receipts()]).await?;
         let ops = vec![
             MultiOp::Check { path: layout.assignment(&worker, parent), version: -1 },
-            create_persistent_op(layout.receipts_of(parent), Bytes::new()),
+            creator.persistent_op(layout.receipts_of(parent), Bytes::new()),
         ];
         match client.multi(ops).await {
             Err(error) if error.is(NoNode) && error.op_index() == Some(0) => {
@@ -136,21 +136,25 @@ impl CallReceiptStore<'_> {
 
     /// Writes the ID of each task to its receipt. After a failure, the next attempt repairs it.
     pub(crate) async fn record(&self, tasks: Vec<(String, TaskId)>) {
-        let &CallReceiptStore { client, layout, .. } = self;
         let write = |(name, task): (String, TaskId)| async move {
-            let data = Bytes::from(task.to_string());
-            let written = match client.set(&layout.receipt(&name), data.clone(), -1).await {
-                // The submission has returned an existing task with the same key.
-                Err(error) if error.is(NoNode) => {
-                    client.multi(creation_ops(layout, &name, data)).await.map(drop)
-                }
-                written => written.map(drop),
-            };
-            if let Err(error) = written {
+            if let Err(error) = self.write(&name, &task).await {
                 tracing::debug!(%error, %task, "cannot write the task ID to its receipt");
             }
         };
-        stream::iter(tasks).for_each_concurrent(window(client, MAX_IN_FLIGHT), write).await;
+        stream::iter(tasks).for_each_concurrent(window(self.client, MAX_IN_FLIGHT), write).await;
+    }
+
+    async fn write(&self, name: &str, task: &TaskId) -> Result<(), Error> {
+        let &CallReceiptStore { client, layout, .. } = self;
+        let data = Bytes::from(task.to_string());
+        match client.set(&layout.receipt(name), data.clone(), -1).await {
+            // The submission has returned an existing task with the same key.
+            Err(error) if error.is(NoNode) => {
+                let creator = layout.creator(client).await?;
+                client.multi(creation_ops(&creator, layout, name, data)).await.map(drop)
+            }
+            written => written.map(drop),
+        }
     }
 
     /// Deletes all receipts of the parent. Each write is guarded by `check`.
@@ -177,14 +181,14 @@ impl CallReceiptStore<'_> {
 }
 
 /// Returns the operations that create the receipt of the submission `id`, if it needs one.
-pub(crate) fn receipt_ops(layout: &Layout, id: &str) -> Vec<MultiOp> {
-    receipt_of(id).map(|name| creation_ops(layout, name, Bytes::new())).unwrap_or_default()
+pub(crate) fn receipt_ops(creator: &Creator, layout: &Layout, id: &str) -> Vec<MultiOp> {
+    receipt_of(id).map(|name| creation_ops(creator, layout, name, Bytes::new())).unwrap_or_default()
 }
 
-fn creation_ops(layout: &Layout, name: &str, task: Bytes) -> Vec<MultiOp> {
+fn creation_ops(creator: &Creator, layout: &Layout, name: &str, task: Bytes) -> Vec<MultiOp> {
     let check =
         parent_of(name).map(|it| MultiOp::Check { path: layout.receipts_of(&it), version: 0 });
-    check.into_iter().chain([create_persistent_op(layout.receipt(name), task)]).collect()
+    check.into_iter().chain([creator.persistent_op(layout.receipt(name), task)]).collect()
 }
 
 /// Returns `true` if a multi failed at the receipt of a task or of an outbox row, because of a

@@ -8,7 +8,7 @@ pub(crate) mod poller;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp};
+use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::unique_id;
@@ -56,15 +56,9 @@ fn is_fetched(fetched: Result<(), Error>) -> bool {
 /// The reply to the set includes the time in every ZooKeeper release. Because the multi is atomic,
 /// dropping this future leaves no znode behind.
 async fn fetch_server_time(client: &Client, layout: &Layout) -> Result<(), Error> {
-    layout.refresh_acl(client).await?;
+    let creator = layout.probe_creator(client).await?;
     let path = format!("{}/clock-{}", layout.progress(), unique_id(client));
-    let create = MultiOp::Create {
-        path: path.clone(),
-        data: Some(Bytes::new()),
-        mode: CreateMode::Ephemeral,
-        acl: Acl::client_default(),
-        ttl_ms: 0,
-    };
+    let create = creator.ephemeral_op(&path);
     let set = MultiOp::SetData { path: path.clone(), data: Some(Bytes::new()), version: -1 };
     let ops = vec![create, set, MultiOp::Delete { path, version: -1 }];
     client.multi(ops).await.map(drop)

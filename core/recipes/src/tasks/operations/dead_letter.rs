@@ -6,17 +6,15 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use pinfold_client::{Client, CreateMode, Error, MultiOp, Stat};
+use pinfold_client::{Client, Error, MultiOp, Stat};
 
 use crate::base::bulk;
 use crate::base::payload::{decode, encode};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::invalid_argument;
-use crate::base::znode::{
-    create_at_version_ops, create_persistent_op, none_if_missing, none_if_unreadable,
-};
-use crate::tasks::layout::Layout;
+use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::model::options::submit_options::SubmitOptions;
 use crate::tasks::operations::clock::now;
@@ -247,18 +245,19 @@ pub(crate) struct NewDeadLetter<'a> {
 
 impl NewDeadLetter<'_> {
     /// Returns the operations that create the dead letter and delete the task's progress znode.
-    pub(crate) fn ops(&self, layout: &Layout) -> Vec<MultiOp> {
-        self.ops_with_input(layout, None)
+    pub(crate) fn ops(&self, creator: &Creator, layout: &Layout) -> Vec<MultiOp> {
+        self.ops_with_input(creator, layout, None)
     }
 
     /// Returns the operations like [`NewDeadLetter::ops`], and records the input that has failed.
     pub(crate) fn ops_with_input(
         &self,
+        creator: &Creator,
         layout: &Layout,
         failed_input: Option<CompactId>,
     ) -> Vec<MultiOp> {
         let dead = DeadHead { failed_input, ..self.head() };
-        let mut ops = dead.creation_ops(layout, self.task, self.payload);
+        let mut ops = dead.creation_ops(creator, layout, self.task, self.payload);
         ops.extend(self.head.scheduling.progress.then(|| delete_progress(layout, self.task)));
         ops
     }
@@ -287,13 +286,14 @@ impl DeadHead {
     /// Returns the operations that create the dead letter of `task` with this header.
     pub(crate) fn creation_ops(
         &self,
+        creator: &Creator,
         layout: &Layout,
         task: &TaskId,
         payload: &[u8],
     ) -> Vec<MultiOp> {
         let (path, record) = (layout.dead_letter(task), encode(self, payload));
         let version = self.task.as_ref().map_or(0, |task| task.history.letter_version.into());
-        create_at_version_ops(path, CreateMode::Persistent, record, version)
+        creator.versioned_ops(path, record, version)
     }
 }
 
@@ -309,6 +309,7 @@ pub(crate) fn delete_progress(layout: &Layout, task: &TaskId) -> MultiOp {
 /// Returns the operation that creates a dead letter for an invalid task record. The dead letter
 /// keeps the original data unchanged.
 pub(crate) fn unreadable_letter_op(
+    creator: &Creator,
     client: &Client,
     layout: &Layout,
     task: &TaskId,
@@ -317,5 +318,5 @@ pub(crate) fn unreadable_letter_op(
 ) -> MultiOp {
     let (cause, ended) = (Cause::Unreadable, now(client));
     let head = DeadHead { reason, cause, ended, ..DeadHead::default() };
-    create_persistent_op(layout.dead_letter(task), encode(&head, data))
+    creator.persistent_op(layout.dead_letter(task), encode(&head, data))
 }

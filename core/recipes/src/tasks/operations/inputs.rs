@@ -16,7 +16,7 @@ use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::split;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
-use crate::base::znode::{create_path, none_if_missing};
+use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::dead_letter::DeadTask;
 use crate::tasks::operations::discards::has_succeeded;
@@ -52,13 +52,10 @@ pub(crate) fn missing_input(input: CompactId) -> String {
 pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Error> {
     let (path, is_skipped) = (layout.keep_ids(), is_planted(client, Failpoint::ReplayRenames));
     let create = || async {
-        match is_skipped || client.exists(&path).await?.is_some() {
-            true => Ok(()),
-            false => {
-                layout.inherit_acl(client).await?;
-                create_path(client, &path).await
-            }
+        if is_skipped || client.exists(&path).await?.is_some() {
+            return Ok(());
         }
+        layout.creator(client).await?.create_path(client, &path).await
     };
     match retry_on_disconnect(client, create).await {
         Err(error) if classify(&error) == ErrorClass::Rejected => {

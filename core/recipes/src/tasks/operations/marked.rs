@@ -23,7 +23,7 @@ use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::{Mark, Sequel};
-use crate::tasks::record::{Cause, TaskHead, TaskId, create_task_ops, worker_head};
+use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
 
 /// Returns `true` if the assignment with this stat may be marked. Its worker must be alive and must
 /// know marks, and so must every master candidate. Otherwise, the caller deletes the assignment.
@@ -184,18 +184,19 @@ impl MarkedTask {
         let (mut ops, mut key) = (guard.to_vec(), None);
         ops.push(MultiOp::delete(layout.assignment(worker, task), stat.version));
         match mark.then {
-            Sequel::Letter => ops.extend(letter.head.creation_ops(layout, task, payload)),
+            Sequel::Letter => {
+                let creator = layout.creator(client).await?;
+                ops.extend(letter.head.creation_ops(&creator, layout, task, payload));
+            }
             Sequel::Retry => {
+                let creator = layout.creator(client).await?;
                 let next = letter.retry_head(false, letter.head.ended);
-                ops.extend(create_task_ops(layout.task(task), &next, payload));
+                ops.extend(creator.task_ops(layout.task(task), &next, payload));
             }
             Sequel::Forget | Sequel::Purge => {
                 key = Key::guard_own((client, layout), &head.options.key, task, &head.id).await?;
                 ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
             }
-        }
-        if mark.then != Sequel::Purge {
-            layout.inherit_acl(client).await?;
         }
         let commit = |ops| bulk::multi(client, ops);
         let committed = match mark.then {

@@ -10,7 +10,7 @@ use crate::base::bulk;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::marked::MarkedTask;
@@ -122,7 +122,8 @@ impl Reclaim<'_> {
             let is_started = unstarted.is_none();
             ops.extend(unstarted);
             let delete_at = ops.len();
-            ops.extend(self.ops(&data, &stat, is_started));
+            let creator = layout.creator(client).await?;
+            ops.extend(self.ops(&creator, &data, &stat, is_started));
             match commit_settlement(client, layout, task, ops).await {
                 Ok(_) => {
                     if self.failure.cause == Cause::Deadline {
@@ -159,7 +160,7 @@ impl Reclaim<'_> {
 
     /// Returns the operations that delete the assignment and either requeue the task or create its
     /// dead letter.
-    fn ops(&self, data: &Bytes, stat: &Stat, is_started: bool) -> Vec<MultiOp> {
+    fn ops(&self, creator: &Creator, data: &Bytes, stat: &Stat, is_started: bool) -> Vec<MultiOp> {
         let &Reclaim { client, layout, worker, task, .. } = self;
         let path = layout.assignment(worker, task);
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
@@ -187,9 +188,11 @@ impl Reclaim<'_> {
                 };
                 let held_task = HeldTask::new(layout, worker, task, (head, payload), stat);
                 let progress = held_task.head.scheduling.progress;
-                ops.extend(held_task.destination_ops(&settlement, progress, now(client)));
+                ops.extend(held_task.destination_ops(creator, &settlement, progress, now(client)));
             }
-            Err(reason) => ops.push(unreadable_letter_op(client, layout, task, data, reason)),
+            Err(reason) => {
+                ops.push(unreadable_letter_op(creator, client, layout, task, data, reason))
+            }
         }
         ops
     }

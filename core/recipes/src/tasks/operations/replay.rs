@@ -13,14 +13,14 @@ use crate::base::bulk;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_connection};
 use crate::base::znode::none_if_missing;
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::retry::exclusion::exclusive_schedule;
 use crate::tasks::operations::retry::{RetryOutcome, retry_many};
 use crate::tasks::operations::submission::{
-    GuardedKey, Key, complete_keys, created_task, find, new_task_op, new_task_path,
+    GuardedKey, Key, complete_keys, created_task, find, new_task_path,
 };
 use crate::tasks::record::{TaskHead, TaskId};
 
@@ -97,6 +97,7 @@ struct ReplayPlan {
     head: TaskHead,
     /// The path of the new task, without its sequence number.
     path: String,
+    creator: Creator,
 }
 
 /// The replay of one task in a queue without workflows.
@@ -122,7 +123,7 @@ impl Replay<'_> {
         if dead.cancelled_run().is_some() {
             ensure_server_time(client, layout).await;
         }
-        retry_on_disconnect(client, || layout.inherit_acl(client)).await?;
+        let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
         let head = dead.replay_head(now(client));
         let has_key = !head.options.key.is_empty();
         let guard = || Key::guard_own((client, layout), &head.options.key, task, &dead.head.id);
@@ -137,7 +138,7 @@ impl Replay<'_> {
         if !keeps_id {
             self.discards.record(client, layout, std::slice::from_ref(task)).await?;
         }
-        Ok(ReplayPlan { dead, keeps_id, key, head, path })
+        Ok(ReplayPlan { dead, keeps_id, key, head, path, creator })
     }
 
     /// Carries out a plan. The first multi is sent when the future is first polled. Returns the
@@ -210,14 +211,14 @@ impl Replay<'_> {
     }
 
     async fn attempt(&self, plan: &mut ReplayPlan) -> Result<TaskId, Error> {
-        let ReplayPlan { dead, key, head, path, .. } = plan;
+        let ReplayPlan { dead, key, head, path, creator, .. } = plan;
         let delete = MultiOp::Delete {
             path: self.layout.dead_letter(self.task),
             version: dead.stat.version,
         };
         let mut ops = vec![delete];
         let key = key.take().map(|key| key.take_over(&head.id, &mut ops));
-        ops.push(new_task_op(path.clone(), head, &dead.payload));
+        ops.push(creator.new_task_op(path.clone(), head, &dead.payload));
         let task = created_task(&bulk::multi_in_order(self.client, ops).await?)?;
         let key = key.map(|key| (key, head.id.clone(), task.clone()));
         complete_keys(self.client, Vec::from_iter(key));

@@ -25,15 +25,15 @@ use crate::base::bulk::{self, max_batch_bytes, read_each, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
-use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
 use crate::tasks::operations::discards::{Ending, ending};
 use crate::tasks::operations::inputs::exists;
 use crate::tasks::operations::submission::GuardedKey;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{Cause, TaskHead, TaskId, create_task_ops};
+use crate::tasks::record::{Cause, TaskHead, TaskId};
 
 /// The maximum number of dead letters that are read concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -241,11 +241,8 @@ impl<'a> Retry<'a> {
     }
 
     async fn revive(&mut self, mut todo: VecDeque<Candidate>) -> Result<(), Error> {
-        let (client, layout, mut backoff) = (self.client, self.layout, Backoff::new());
+        let mut backoff = Backoff::new();
         loop {
-            if !todo.is_empty() {
-                retry_on_disconnect(client, || layout.inherit_acl(client)).await?;
-            }
             let mut batch = match self.plan(todo.clone()).await {
                 Ok(batch) if batch.members.is_empty() => return Ok(()),
                 Ok(batch) => batch,
@@ -308,6 +305,7 @@ impl<'a> Retry<'a> {
         let (client, layout) = (self.client, self.layout);
         let (mut batch, mut exclusion) = (Batch::default(), Exclusion::new(client, layout));
         while !todo.is_empty() {
+            let creator = layout.creator(client).await?;
             let mut found = self.read_next(&mut todo, &batch).await?;
             let letters: Vec<_> = found.iter().map(|(_, letter)| letter).collect();
             for admission in exclusion.admit(&letters).await? {
@@ -320,7 +318,7 @@ impl<'a> Retry<'a> {
                     }
                 };
                 let head = self.revived_head(&letter, motive).await;
-                let mut moves = letter.retry_ops(layout, &head);
+                let mut moves = letter.retry_ops(&creator, layout, &head);
                 if self.deletes_first {
                     moves[1..].rotate_right(1);
                 }
@@ -441,10 +439,15 @@ impl DeadTask {
     /// Returns the operations that move the task from its dead letter back to the queue.
     ///
     /// The master must learn of the waiting task first, because the deletion unpins its inputs.
-    pub(crate) fn retry_ops(&self, layout: &Layout, head: &TaskHead) -> Vec<MultiOp> {
+    pub(crate) fn retry_ops(
+        &self,
+        creator: &Creator,
+        layout: &Layout,
+        head: &TaskHead,
+    ) -> Vec<MultiOp> {
         let (path, version) = (layout.dead_letter(&self.task), self.stat.version);
         let mut ops = vec![MultiOp::Check { path: path.clone(), version }];
-        ops.extend(create_task_ops(layout.task(&self.task), head, &self.payload));
+        ops.extend(creator.task_ops(layout.task(&self.task), head, &self.payload));
         ops.push(MultiOp::delete(path, version));
         ops
     }

@@ -21,8 +21,8 @@ use pinfold_client::{Client, Error, MultiOp, Stat};
 
 use crate::base::bulk::{read_each, split_into_batches, window};
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::znode::{create_persistent_op, none_if_missing, parent};
-use crate::tasks::layout::Layout;
+use crate::base::znode::{none_if_missing, parent};
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::record::row_id::RowId;
 
 /// The number of folders above a receipt, up to `<root>/outbox`.
@@ -118,8 +118,8 @@ impl RowReceipts {
 
     /// Returns an estimate of what the task at `index` adds to a request, in bytes. It allows for
     /// one new folder for each receipt.
-    pub(crate) fn size_of(&self, client: &Client, index: usize) -> usize {
-        let size = |path: &String| client.multi_op_size(&creation(path));
+    pub(crate) fn size_of(&self, creator: &Creator, client: &Client, index: usize) -> usize {
+        let size = |path: &String| client.multi_op_size(&creation(creator, path));
         3 * self.of(index).iter().map(size).sum::<usize>()
     }
 
@@ -128,6 +128,7 @@ impl RowReceipts {
     /// The operations also create missing folders, so a rejected request leaves no empty folder.
     pub(crate) fn ops(
         &mut self,
+        creator: &Creator,
         client: &Client,
         indices: impl Iterator<Item = usize>,
     ) -> Vec<MultiOp> {
@@ -139,11 +140,12 @@ impl RowReceipts {
         let folders: BTreeSet<_> = paths.iter().map(|path| parent(path)).collect();
         let ancestors: BTreeSet<_> = paths.iter().flat_map(|path| folders_of(path)).collect();
         let is_new = |it: &&str| missing.contains(*it) && requested.insert((*it).to_owned());
-        let mut ops: Vec<_> = ancestors.into_iter().filter(is_new).map(creation).collect();
+        let mut ops: Vec<_> =
+            ancestors.into_iter().filter(is_new).map(|path| creation(creator, path)).collect();
         ops.extend(folders.into_iter().map(|folder| MultiOp::set(folder, "", -1)));
         ops.extend(check.clone().filter(|_| !is_planted(client, Failpoint::IgnoreReceiptEpoch)));
         let data = Bytes::from_static(if check.is_some() { HELD } else { b"" });
-        ops.extend(paths.into_iter().map(|path| create_persistent_op(path.clone(), data.clone())));
+        ops.extend(paths.into_iter().map(|path| creator.persistent_op(path.clone(), data.clone())));
         ops
     }
 
@@ -153,8 +155,8 @@ impl RowReceipts {
     }
 }
 
-fn creation(path: &str) -> MultiOp {
-    create_persistent_op(path.to_owned(), Bytes::new())
+fn creation(creator: &Creator, path: &str) -> MultiOp {
+    creator.persistent_op(path.to_owned(), Bytes::new())
 }
 
 fn folders_of(receipt: &str) -> impl Iterator<Item = &str> {

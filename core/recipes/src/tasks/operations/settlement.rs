@@ -17,7 +17,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Client, CreateMode, Error, ErrorKind, MultiOp, Outcome, Stat};
+use pinfold_client::{Client, Error, ErrorKind, MultiOp, Outcome, Stat};
 use tokio::sync::Mutex;
 
 pub(crate) use self::commit::{commit_settlement, expire_waiting_task, is_conflict_at};
@@ -29,8 +29,8 @@ use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_connection};
-use crate::base::znode::{create_at_version_ops, none_if_missing};
-use crate::tasks::layout::Layout;
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::isolation::{apart_ms, can_hide_crash};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress};
@@ -42,7 +42,7 @@ use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::error_type::truncate_error_type;
 use crate::tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DeadHead, History, LastFailure, ResultHead, Scheduling, TaskHead,
-    TaskId, create_task_ops, truncate_reason, truncate_trace,
+    TaskId, truncate_reason, truncate_trace,
 };
 
 /// The log target for failed attempts. Bindings that log handler exceptions themselves use it to
@@ -134,7 +134,13 @@ pub(crate) struct Misfit {
 
 impl Misfit {
     /// Returns the operations that put `task`, whose header is `next`, back into the queue.
-    fn ops(&self, task: &HeldTask, mut next: TaskHead, now_ms: i64) -> Vec<MultiOp> {
+    fn ops(
+        &self,
+        creator: &Creator,
+        task: &HeldTask,
+        mut next: TaskHead,
+        now_ms: i64,
+    ) -> Vec<MultiOp> {
         (next.scheduling.from, next.scheduling.unstarted) = (task.worker.clone(), true);
         next.history.declined_by.clone_from(&self.declined_by);
         if self.is_delayed {
@@ -145,7 +151,7 @@ impl Misfit {
             next.options.links = next.options.links.without_placeholders();
         }
         let payload = self.payload.as_ref().unwrap_or(&task.payload);
-        create_task_ops(task.layout.task(&task.task), &next, payload)
+        creator.task_ops(task.layout.task(&task.task), &next, payload)
     }
 }
 
@@ -285,8 +291,14 @@ impl HeldTask {
     }
 
     /// Returns the operations that create the task's next znode and delete the assignment.
-    fn ops(&self, settlement: &Settlement, state: &ClaimState, now_ms: i64) -> Vec<MultiOp> {
-        let mut ops = self.destination_ops(settlement, state.progress, now_ms);
+    fn ops(
+        &self,
+        creator: &Creator,
+        settlement: &Settlement,
+        state: &ClaimState,
+        now_ms: i64,
+    ) -> Vec<MultiOp> {
+        let mut ops = self.destination_ops(creator, settlement, state.progress, now_ms);
         // Delete the assignment before creating the task's next znode. This frees space for the new
         // znode even if a quota is full. A result is created first unless it has been rejected, so
         // that masters learn of it before they see the assignment disappear.
@@ -302,6 +314,7 @@ impl HeldTask {
     /// a progress znode.
     pub(crate) fn destination_ops(
         &self,
+        creator: &Creator,
         settlement: &Settlement,
         progress: bool,
         now_ms: i64,
@@ -314,26 +327,28 @@ impl HeldTask {
         };
         match settlement {
             Settlement::Done(result) => {
-                let mut ops =
-                    result_ops(&self.layout, &self.task, &self.result_head(result, now_ms), result);
+                let head = self.result_head(result, now_ms);
+                let mut ops = result_ops(creator, &self.layout, &self.task, &head, result);
                 ops.extend(progress.then(|| delete_progress(&self.layout, &self.task)));
                 ops
             }
             Settlement::Forwarded(other) => {
                 let (mut next, forward) = (head(), Some((*other, self.worker.clone())));
                 next.options.links = next.options.links.with_forward(forward);
-                create_task_ops(self.layout.task(&self.task), &next, &self.payload)
+                creator.task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
             Settlement::Returned => {
-                create_task_ops(self.layout.task(&self.task), &head(), &self.payload)
+                creator.task_ops(self.layout.task(&self.task), &head(), &self.payload)
             }
             Settlement::Declined => {
                 let mut next = head();
                 next.scheduling.from.clone_from(&self.worker);
-                create_task_ops(self.layout.task(&self.task), &next, &self.payload)
+                creator.task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
-            Settlement::Unfit(misfit) => misfit.ops(self, head(), now_ms),
-            Settlement::Failed(failure) => self.retry_or_dead_letter_ops(failure, &head(), now_ms),
+            Settlement::Unfit(misfit) => misfit.ops(creator, self, head(), now_ms),
+            Settlement::Failed(failure) => {
+                self.retry_or_dead_letter_ops(creator, failure, &head(), now_ms)
+            }
         }
     }
 
@@ -361,6 +376,7 @@ impl HeldTask {
     /// cannot be retried.
     fn retry_or_dead_letter_ops(
         &self,
+        creator: &Creator,
         failure: &AttemptFailure,
         head: &TaskHead,
         now_ms: i64,
@@ -414,7 +430,7 @@ impl HeldTask {
                 history: history.with_failure(last, error_type.map(str::to_owned)),
                 ..head.clone()
             };
-            return create_task_ops(self.layout.task(&self.task), &next, &self.payload);
+            return creator.task_ops(self.layout.task(&self.task), &next, &self.payload);
         }
         let letter = NewDeadLetter {
             task: &self.task,
@@ -428,7 +444,7 @@ impl HeldTask {
             by: self.czxid.to_string(),
             now_ms,
         };
-        letter.ops(&self.layout)
+        letter.ops(creator, &self.layout)
     }
 
     /// Settles the assignment, retrying after a disconnect.
@@ -446,11 +462,12 @@ impl HeldTask {
         if matches!(settlement, Settlement::Forwarded(_)) {
             Box::pin(keep_ids(client, &self.layout)).await?;
         }
-        if self.layout.is_acl_stale(client) {
-            Box::pin(retry_on_disconnect(client, || self.layout.inherit_acl(client))).await?;
-        }
+        let creator = match self.layout.try_creator(client) {
+            Some(creator) => creator,
+            None => Box::pin(retry_on_disconnect(client, || self.layout.creator(client))).await?,
+        };
         let mut state = self.shared.state.lock().await;
-        let (ops, letter) = self.plan(client, settlement, &state);
+        let (ops, letter) = self.plan(&creator, client, settlement, &state);
         let outcome = match &self.batcher {
             Some(batcher) if letter.is_none() => batcher.multi(ops).await,
             _ => commit_settlement(client, &self.layout, &self.task, ops).await.map(drop),
@@ -470,12 +487,12 @@ impl HeldTask {
         settlement: &Settlement,
     ) -> Option<Vec<MultiOp>> {
         if !matches!(settlement, Settlement::Done(_) | Settlement::Returned | Settlement::Declined)
-            || self.layout.is_acl_stale(client)
         {
             return None;
         }
+        let creator = self.layout.try_creator(client)?;
         self.shared.reports.discard();
-        Some(self.plan(client, settlement, &*self.shared.state.try_lock().ok()?).0)
+        Some(self.plan(&creator, client, settlement, &*self.shared.state.try_lock().ok()?).0)
     }
 
     /// Continues a settlement from [`HeldTask::batch_ops`] that may have been applied.
@@ -494,11 +511,12 @@ impl HeldTask {
     /// Returns the operations of a settlement, and the dead letter that they create, if any.
     fn plan(
         &self,
+        creator: &Creator,
         client: &Client,
         settlement: &Settlement,
         state: &ClaimState,
     ) -> (Vec<MultiOp>, Option<Box<DeadHead>>) {
-        let mut ops = self.ops(settlement, state, now(client));
+        let mut ops = self.ops(creator, settlement, state, now(client));
         if is_planted(client, Failpoint::CommitWithoutCheck) {
             ops.retain(|op| op.path() != self.path());
         }
@@ -553,8 +571,9 @@ impl HeldTask {
                 ClaimStatus::Held => {}
             }
             backoff.wait().await;
+            let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
             let ops;
-            (ops, letter) = self.plan(client, settlement, state);
+            (ops, letter) = self.plan(&creator, client, settlement, state);
             match commit_settlement(client, &self.layout, &self.task, ops).await {
                 Ok(_) => return Ok(()),
                 Err(next) => error = next,
@@ -727,14 +746,15 @@ impl HeldTask {
 
 /// Returns the operations that create a task's result, and mark it if it has its own retention.
 /// `master::expiry` explains the mark.
-fn result_ops(layout: &Layout, task: &TaskId, head: &ResultHead, result: &[u8]) -> Vec<MultiOp> {
+fn result_ops(
+    creator: &Creator,
+    layout: &Layout,
+    task: &TaskId,
+    head: &ResultHead,
+    result: &[u8],
+) -> Vec<MultiOp> {
     let (record, is_marked) = (encode(head, result), head.keep > 0);
-    let mut ops = create_at_version_ops(
-        layout.result(task),
-        CreateMode::Persistent,
-        record,
-        is_marked.into(),
-    );
+    let mut ops = creator.versioned_ops(layout.result(task), record, is_marked.into());
     ops.extend(is_marked.then(|| MultiOp::set(layout.results(), "", -1)));
     ops
 }

@@ -29,10 +29,10 @@ use bytes::Bytes;
 use futures::future::join3;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::ConnectionLoss;
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome};
+use pinfold_client::{Client, Error, Outcome};
 
 use crate::base::bulk::{read_all, window};
-use crate::base::payload::{check_size_limit, encode, max_payload};
+use crate::base::payload::{check_size_limit, max_payload};
 use crate::base::retry::Backoff;
 use crate::base::session::{has_ended, session_ended_error, unique_id};
 use crate::tasks::layout::Layout;
@@ -265,7 +265,7 @@ impl<'a> Submission<'a> {
             join3(self.find_used_keys(), turn, layout.refresh_acl(client)).await;
         let (mut turn, checkpoint) = turn?;
         acl?;
-        layout.inherit_acl(client).await?;
+        let creator = layout.creator(client).await?;
         let used_keys = used_keys?;
         self.unread_keys.clear();
         if !used_keys.is_empty() {
@@ -288,7 +288,7 @@ impl<'a> Submission<'a> {
         (self.checkpoint, self.refuted) = (checkpoint, None);
         // These reads are pipelined ahead of the creates, so they add no round trip.
         let refresh = sequencer.claim_refresh().then(|| Checkpoint::read(client, layout));
-        let sent = self.send_all(marker, Submission::next_creation, turn).await;
+        let sent = self.send_all(&creator, marker, Submission::next_creation, turn).await;
         if let Some(refresh) = refresh
             && let Ok(newer) = refresh.await
         {
@@ -302,8 +302,9 @@ impl<'a> Submission<'a> {
     }
 
     async fn replace_tasks(&mut self) -> Result<(), Error> {
+        let creator = self.layout.creator(&self.client).await?;
         let marker = self.sequencer.markers.get(&self.client, self.layout).await?;
-        self.send_all(marker, Submission::next_replacement, ()).await
+        self.send_all(&creator, marker, Submission::next_replacement, ()).await
     }
 
     /// Returns the tasks in `unread_keys` whose key exists.
@@ -430,12 +431,6 @@ pub(crate) async fn is_issued(
 ) -> Result<bool, Error> {
     let checkpoint = Checkpoint::read(client, layout).await?;
     Ok(checkpoint.numbering().has_issued(&checkpoint.tasks, task))
-}
-
-/// Returns the operation that creates a task. The server appends the next number to `path`.
-pub(crate) fn new_task_op(path: String, head: &TaskHead, payload: &[u8]) -> MultiOp {
-    let mode = CreateMode::PersistentSequential;
-    MultiOp::create(path, encode(head, payload), mode, &Acl::client_default())
 }
 
 #[cfg(test)]

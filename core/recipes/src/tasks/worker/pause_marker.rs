@@ -4,32 +4,31 @@
 //! never used again, so its worker makes the marker ephemeral. The marker then disappears with the
 //! worker, even after a crash.
 
-use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp};
+use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::session::{ErrorClass, classify};
+use crate::tasks::layout::Layout;
 
-/// Replaces the marker at `path` with an ephemeral one, if it exists and is persistent.
-pub(crate) async fn adopt(client: &Client, path: &str) -> Result<(), Error> {
+/// Replaces the marker of `worker` with an ephemeral one, if it exists and is persistent.
+pub(crate) async fn adopt(client: &Client, layout: &Layout, worker: &str) -> Result<(), Error> {
+    let path = &layout.paused_worker(worker);
     if client.exists(path).await?.is_none_or(|stat| stat.ephemeral_owner != 0) {
         return Ok(());
     }
+    let creator = layout.creator(client).await?;
     let delete = MultiOp::Delete { path: path.to_owned(), version: -1 };
-    write(client, vec![delete, create_op(path)]).await
+    write(client, vec![delete, creator.ephemeral_op(path)]).await
 }
 
-/// Creates the marker at `path` again, after it was deleted with the worker's previous session.
-pub(super) async fn restore(client: &Client, path: &str) -> Result<(), Error> {
-    write(client, vec![create_op(path)]).await
+/// Creates the marker of `worker` again, after it was deleted with its previous session.
+pub(super) async fn restore(client: &Client, layout: &Layout, worker: &str) -> Result<(), Error> {
+    let creator = layout.creator(client).await?;
+    write(client, vec![creator.ephemeral_op(&layout.paused_worker(worker))]).await
 }
 
 /// Deletes the marker at `path`, because its worker has stopped.
 pub(super) async fn remove(client: &Client, path: &str) -> Result<(), Error> {
     write(client, vec![MultiOp::Delete { path: path.to_owned(), version: -1 }]).await
-}
-
-fn create_op(path: &str) -> MultiOp {
-    MultiOp::create(path, Bytes::new(), CreateMode::Ephemeral, &Acl::client_default())
 }
 
 /// Applies `ops`. A rejection is ignored: an operator has changed the marker in the meantime, or

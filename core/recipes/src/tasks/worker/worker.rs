@@ -76,7 +76,7 @@ impl Worker {
     ) -> Result<Worker, Error> {
         let options = WorkerOptions { id: resolve_id(client, &options.id)?, ..options };
         let (layout, id) = (Layout::new(root), options.id.clone());
-        let client = &layout.attach(&client.living());
+        let client = &client.living();
         let head = WorkerHead { marks: is_for_app, ..options.head(options.capacity) };
         let registered = register(client, &layout, &id, &head).await?;
         let events = Arc::new(EventQueue::new());

@@ -73,7 +73,8 @@ async fn try_register(
     });
     let capacity = if marker.await?.is_some() { 0 } else { head.capacity };
     let head = WorkerHead { capacity, ..head.clone() };
-    Registration::register(client, &layout.worker(id), &head, b"").await
+    let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
+    creator.register(client, &layout.worker(id), &head).await
 }
 
 pub(crate) struct WorkerLoop {
@@ -263,8 +264,7 @@ impl WorkerLoop {
                 let registration = register(&self.client, &self.layout, id, &head).await?;
                 // The name was free, so the old session has ended and has taken its marker along.
                 if is_paused && self.client != old_client {
-                    let path = self.layout.paused_worker(id);
-                    pause_marker::restore(&self.client, &path).await?;
+                    pause_marker::restore(&self.client, &self.layout, id).await?;
                 }
                 Ok(registration)
             };

@@ -14,8 +14,7 @@ use pinfold_client::{Client, Error, MultiOp, Stat};
 use crate::base::payload::{decode, encode};
 use crate::base::retry::Backoff;
 use crate::base::session::unique_id;
-use crate::base::znode::create_persistent_op;
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress, last_trace};
 use crate::tasks::operations::locate::{Location, locate};
@@ -103,7 +102,8 @@ impl Cancellation<'_> {
                 (self.layout.assignment(&worker, self.task), worker, data, stat)
             }
         };
-        let ops = self.ops(path, &worker, (&data, &stat), by);
+        let creator = self.layout.creator(self.client).await?;
+        let ops = self.ops(&creator, path, &worker, (&data, &stat), by);
         match commit_settlement(self.client, self.layout, self.task, ops).await {
             Ok(_) => Ok(Some(true)),
             Err(error) if is_conflict_at(&error, 0) => Ok(None),
@@ -133,7 +133,14 @@ impl Cancellation<'_> {
         Ok(())
     }
 
-    fn ops(&self, path: String, worker: &str, found: (&Bytes, &Stat), by: &str) -> Vec<MultiOp> {
+    fn ops(
+        &self,
+        creator: &Creator,
+        path: String,
+        worker: &str,
+        found: (&Bytes, &Stat),
+        by: &str,
+    ) -> Vec<MultiOp> {
         let (data, stat) = found;
         let (cause, now_ms) = (Cause::Cancelled, now(self.client));
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
@@ -151,7 +158,7 @@ impl Cancellation<'_> {
                     by: by.to_owned(),
                     now_ms,
                 };
-                ops.extend(letter.ops(self.layout));
+                ops.extend(letter.ops(creator, self.layout));
             }
             // The znode is not a task record, so the dead letter keeps its data unchanged.
             Err(_) => {
@@ -164,7 +171,7 @@ impl Cancellation<'_> {
                     ..DeadHead::default()
                 };
                 let path = self.layout.dead_letter(self.task);
-                ops.push(create_persistent_op(path, encode(&dead, data)));
+                ops.push(creator.persistent_op(path, encode(&dead, data)));
             }
         }
         ops

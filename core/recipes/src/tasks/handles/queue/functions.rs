@@ -114,8 +114,8 @@ impl TaskQueue {
         check_name(name)?;
         let path = layout.function(name, setting);
         retry_on_disconnect(client, || layout.prepare(client)).await?;
-        let acl = retry_on_disconnect(client, || layout.control_acl(client)).await?;
-        let create = |path: &str, data| client.create(path, data, CreateMode::Persistent, &acl);
+        let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
+        let create = |path: &str, data| creator.create(client, path, data, CreateMode::Persistent);
         retry_on_disconnect(client, || async {
             while none_if_missing(client.set(&path, data.clone(), -1).await)?.is_none() {
                 let created = match none_if_missing(create(&path, data.clone()).await) {

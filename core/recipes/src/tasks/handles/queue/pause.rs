@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{NoAuth, NoNode, NodeExists};
-use pinfold_client::{Client, CreateMode, Error, EventKind, MultiOp, Watch};
+use pinfold_client::{Client, CreateMode, Error, EventKind, Watch};
 
 use super::{Inner, TaskQueue};
 use crate::base::bulk::read_each;
@@ -10,7 +10,7 @@ use crate::base::payload::decode;
 use crate::base::registration::validate_id;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::wait_for_connection;
-use crate::base::znode::{create_path, none_if_missing};
+use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::operations::metrics::QueueCounts;
@@ -29,8 +29,8 @@ impl TaskQueue {
         let Inner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || layout.prepare(client)).await?;
         let path = layout.paused();
-        let acl = retry_on_disconnect(client, || layout.control_acl(client)).await?;
-        let create = || client.create(&path, Bytes::new(), CreateMode::Persistent, &acl);
+        let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
+        let create = || creator.create(client, &path, Bytes::new(), CreateMode::Persistent);
         match retry_on_disconnect(client, create).await {
             Err(error) if !error.is(NodeExists) => Err(error),
             _ => Ok(()),
@@ -70,8 +70,8 @@ impl TaskQueue {
         let Inner { client, layout, .. } = &*self.inner();
         validate_id(worker)?;
         let path = layout.paused_worker(worker);
-        let acl = retry_on_disconnect(client, || layout.control_acl(client)).await?;
-        let create = |path: &str| MultiOp::create(path, Bytes::new(), CreateMode::Persistent, &acl);
+        let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
+        let create = |path: &str| creator.persistent_op(path.to_owned(), Bytes::new());
         // One multi creates the parent and the marker, so an ACL that denies the marker to this
         // client leaves no parent behind.
         for ops in [vec![create(&layout.paused_workers()), create(&path)], vec![create(&path)]] {
@@ -81,8 +81,8 @@ impl TaskQueue {
             }
         }
         // The marker exists, the queue does not, or only the default ACL admits this client.
-        retry_on_disconnect(client, || layout.inherit_acl(client)).await?;
-        retry_on_disconnect(client, || create_path(client, &path)).await
+        let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
+        retry_on_disconnect(client, || creator.create_path(client, &path)).await
     }
 
     /// Allows a paused worker to receive tasks again. Does nothing if it is not paused.

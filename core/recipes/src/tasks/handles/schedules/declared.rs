@@ -175,9 +175,9 @@ impl Schedules {
             let Some((record, version)) = self.read_declared(&path, tasks).await? else {
                 return Ok(());
             };
-            self.layout.inherit_acl(&self.client).await?;
+            let creator = self.layout.creator(&self.client).await?;
             let mut ops = vec![MultiOp::Delete { path: path.clone(), version }];
-            ops.extend(self.create_ops(&self.layout.schedule(to), record.data()));
+            ops.extend(self.create_ops(&creator, &self.layout.schedule(to), record.data()));
             self.client.multi(ops).await.map(drop)
         };
         loop {

@@ -100,7 +100,8 @@ impl<'a> Exclusion<'a> {
         let (client, layout, id) = (self.client, self.layout, &letter.head.id);
         loop {
             let Some((key, holder)) = Key::read_with_task(client, layout, name).await? else {
-                let ops = vec![Key::create_op(layout, name, id, &letter.task)];
+                let creator = layout.creator(client).await?;
+                let ops = vec![Key::create_op(&creator, layout, name, id, &letter.task)];
                 return Ok(Ok(Claim { ops, key: None }));
             };
             if let Some(holder) = holder.filter(|holder| *holder != letter.task)

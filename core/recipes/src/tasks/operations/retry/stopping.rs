@@ -53,7 +53,6 @@ async fn attempt(
     let Some((letter, mut marked)) = marked.and_then(|it| Some((it.pending_letter()?, it))) else {
         return Ok(RetryOutcome::NotFailed);
     };
-    layout.inherit_acl(client).await?;
     let Claim { mut ops, key } = match Exclusion::new(client, layout).admit(&[&letter]).await?.pop()
     {
         Some(Err(reason)) => return Ok(RetryOutcome::Refused(reason)),

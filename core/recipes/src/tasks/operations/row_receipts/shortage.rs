@@ -10,8 +10,8 @@ use pinfold_client::ErrorCode::QuotaExceeded;
 use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::payload::max_payload;
-use crate::base::znode::{create_persistent_op, none_if_missing};
-use crate::tasks::layout::Layout;
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::outbox::row::Row;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::submission::Admission;
@@ -28,6 +28,7 @@ const RECEIPT_BYTES: u64 = 300;
 pub(crate) struct Probe<'a> {
     pub(crate) client: &'a Client,
     pub(crate) layout: &'a Layout,
+    pub(crate) creator: Creator,
     pub(crate) admission: &'a mut Admission,
 }
 
@@ -42,7 +43,6 @@ enum QuotaVerdict {
 impl Probe<'_> {
     /// Returns `true` if a limit that receipts count against has no room for a small job.
     pub(crate) async fn is_full(&mut self) -> Result<bool, Error> {
-        self.layout.inherit_acl(self.client).await?;
         let mut head = TaskHead::default();
         head.options.key = "probe".to_owned();
         if self.admit(head, Bytes::new()).await? == QuotaVerdict::LacksZnodes
@@ -111,7 +111,7 @@ impl Probe<'_> {
 
     fn creation(&self, path: &str, bytes: u64) -> MultiOp {
         let length = max_payload(self.client).min(bytes as usize);
-        create_persistent_op(path.to_owned(), vec![0; length].into())
+        self.creator.persistent_op(path.to_owned(), vec![0; length].into())
     }
 }
 

@@ -22,7 +22,6 @@ pub(crate) async fn commit_settlement(
     task: &TaskId,
     ops: Vec<MultiOp>,
 ) -> Result<Vec<MultiResult>, Error> {
-    layout.inherit_acl(client).await?;
     let commit = |ops| commit_despite_progress(client, layout.progress_of(task), ops);
     let Some(letter) = find_dead_letter(layout, task, &ops) else { return commit(ops).await };
     let results =
@@ -100,6 +99,7 @@ pub(crate) async fn expire_waiting_task(
         return Ok(());
     };
     let Ok((head, payload)) = decode::<TaskHead>(&data) else { return Ok(()) };
+    let creator = layout.creator(client).await?;
     let letter = NewDeadLetter {
         task,
         head: &head,
@@ -115,7 +115,7 @@ pub(crate) async fn expire_waiting_task(
     let mut ops: Vec<MultiOp> = check.into_iter().collect();
     let at = ops.len();
     ops.push(MultiOp::Delete { path, version: stat.version });
-    ops.extend(letter.ops(layout));
+    ops.extend(letter.ops(&creator, layout));
     match commit_settlement(client, layout, task, ops).await {
         Err(error) if !is_conflict_at(&error, at) => Err(error),
         _ => Ok(()),

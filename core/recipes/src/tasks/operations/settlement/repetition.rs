@@ -13,6 +13,7 @@ use super::{ClaimStatus, HeldTask, Settlement, commit_settlement};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::encode;
 use crate::base::retry::Backoff;
+use crate::base::retry::retry_on_disconnect;
 use crate::tasks::record::Scheduling;
 
 impl HeldTask {
@@ -102,7 +103,8 @@ impl HeldTask {
             }
             ClaimStatus::Lost => return Err(self.claim_lost_error()),
         }
-        let (ops, letter) = self.plan(client, settlement, &state);
+        let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
+        let (ops, letter) = self.plan(&creator, client, settlement, &state);
         match commit_settlement(client, &self.layout, &self.task, ops).await {
             Ok(_) => Ok(()),
             Err(error) => self.recover(client, settlement, &mut state, (error, letter)).await,

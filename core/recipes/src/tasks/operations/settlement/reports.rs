@@ -18,7 +18,8 @@ use crate::base::bulk;
 use crate::base::payload::{decode, encode};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, wait_for_connection};
-use crate::base::znode::{create_persistent_op, none_if_missing};
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::Creator;
 use crate::tasks::operations::clock::now;
 use crate::tasks::record::{ProgressHead, TaskHead};
 
@@ -144,12 +145,10 @@ impl HeldTask {
         data: &[u8],
     ) -> Result<(), Error> {
         let mut progress_exists = state.progress;
-        if !progress_exists {
-            retry_on_disconnect(client, || self.layout.inherit_acl(client)).await?;
-        }
         let (mut backoff, mut form) = (Backoff::new(), Form::Whole);
         loop {
-            let ops = self.progress_ops(state, progress_exists, client, (data, form));
+            let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
+            let ops = self.progress_ops(&creator, state, progress_exists, client, (data, form));
             let Err(error) = bulk::multi(client, ops).await else {
                 state.version += i32::from(!state.progress);
                 state.progress = true;
@@ -181,6 +180,7 @@ impl HeldTask {
 
     fn progress_ops(
         &self,
+        creator: &Creator,
         state: &ClaimState,
         progress_exists: bool,
         client: &Client,
@@ -203,10 +203,10 @@ impl HeldTask {
         match (progress_exists, form) {
             (true, _) => vec![claim, MultiOp::set(path, record, -1)],
             (false, Form::InTwoSteps) => {
-                let create = create_persistent_op(path.clone(), Bytes::new());
+                let create = creator.persistent_op(path.clone(), Bytes::new());
                 vec![claim, create, MultiOp::set(path, record, -1)]
             }
-            (false, _) => vec![claim, create_persistent_op(path, record)],
+            (false, _) => vec![claim, creator.persistent_op(path, record)],
         }
     }
 

@@ -17,13 +17,14 @@ impl Submission<'_> {
         let tasks: Vec<_> = self.adopted.iter().map(|index| &self.items[*index]).collect();
         let admitted = turn.admission.admit_to_quota((client, layout), tasks.into_iter()).await?;
         drop(turn);
+        let creator = layout.creator(client).await?;
         let mut bytes = 0;
         let fits = |index: &&usize| {
-            bytes += self.row_receipts.size_of(client, **index);
+            bytes += self.row_receipts.size_of(&creator, client, **index);
             bytes <= batch_limit(client)
         };
         let count = self.adopted.iter().take(admitted).take_while(fits).count().max(1);
-        let ops = self.row_receipts.ops(client, self.adopted[..count].iter().copied());
+        let ops = self.row_receipts.ops(&creator, client, self.adopted[..count].iter().copied());
         // If this is repeated after a lost reply, it fails at the first receipt.
         bulk::multi(client, ops).await.map_err(|error| explain_refusal(error, layout))?;
         self.adopted.drain(..count);

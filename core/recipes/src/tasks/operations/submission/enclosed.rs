@@ -6,9 +6,9 @@ use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
 
 use super::key::{GuardedKey, complete_keys};
+use super::new_task_path;
 use super::request::created_task;
 use super::reuse::{Duplicate, Replacement, Resolution};
-use super::{new_task_op, new_task_path};
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::record::TaskHead;
@@ -34,9 +34,10 @@ impl Enclosed {
         guards_key: bool,
         ops: &mut Vec<MultiOp>,
     ) -> Result<Enclosed, Error> {
+        let creator = layout.creator(client).await?;
         let path = new_task_path(client, layout).await?;
         if head.options.key.is_empty() {
-            ops.push(new_task_op(path, head, payload));
+            ops.push(creator.new_task_op(path, head, payload));
             return Ok(Enclosed::Nothing);
         }
         let duplicate = Duplicate { client, layout, head, payload, policy };
@@ -53,10 +54,10 @@ impl Enclosed {
             }
             Resolution::Unused => {
                 let key = (layout.key(&head.options.key), head.id.as_str());
-                GuardedKey::create(client, key, guards_key, ops)
+                GuardedKey::create(&creator, client, key, guards_key, ops)
             }
         };
-        ops.push(new_task_op(path, &head, payload));
+        ops.push(creator.new_task_op(path, &head, payload));
         Ok(Enclosed::NewKey(key, head.id))
     }
 

@@ -22,8 +22,8 @@ use crate::base::owned_znode::OwnedZnode;
 use crate::base::payload::{decode, encode};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
-use crate::base::znode::{create_persistent_op, none_if_missing};
-use crate::tasks::layout::Layout;
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::operations::submission::find;
 use crate::tasks::record::{KeyHead, TaskId};
@@ -123,8 +123,14 @@ impl Key {
     }
 
     /// Returns the operation that creates `key` for the existing `task` of the submission `id`.
-    pub(crate) fn create_op(layout: &Layout, key: &str, id: &str, task: &TaskId) -> MultiOp {
-        create_persistent_op(layout.key(key), record(id, task.as_str()))
+    pub(crate) fn create_op(
+        creator: &Creator,
+        layout: &Layout,
+        key: &str,
+        id: &str,
+        task: &TaskId,
+    ) -> MultiOp {
+        creator.persistent_op(layout.key(key), record(id, task.as_str()))
     }
 
     /// Reads and guards `key` if it belongs to `task`, whose submission ID is `id`.
@@ -154,9 +160,9 @@ impl Key {
         client: &Client,
         layout: &Layout,
     ) -> Result<Option<GuardedKey>, Error> {
-        layout.inherit_acl(client).await?;
+        let creator = layout.creator(client).await?;
         let mut key = GuardedKey::new(self.path.clone(), self.stat.version);
-        let create = |path| client.create(path, "", CreateMode::Ephemeral, &Acl::client_default());
+        let create = |path| creator.create(client, path, Bytes::new(), CreateMode::Ephemeral);
         let created = key.add_guard(client).map(create);
         let listed = client.get_children(&self.path);
         if let Some(created) = created
@@ -234,15 +240,16 @@ impl GuardedKey {
     /// Adds the operations that create the key at `path` for the submission `id`, and returns the
     /// state after them. [`complete_keys`] must follow.
     pub(super) fn create(
+        creator: &Creator,
         client: &Client,
         (path, id): (String, &str),
         is_guarded: bool,
         ops: &mut Vec<MultiOp>,
     ) -> GuardedKey {
         let mut key = GuardedKey::new(path.clone(), 0);
-        ops.push(create_persistent_op(path, record(id, "")));
+        ops.push(creator.persistent_op(path, record(id, "")));
         if is_guarded && let Some(guard) = key.add_guard(client).map(str::to_owned) {
-            ops.push(MultiOp::create(&guard, "", CreateMode::Ephemeral, &Acl::client_default()));
+            ops.push(creator.ephemeral_op(&guard));
             key.children.extend(guard.rsplit('/').next().map(Into::into));
         }
         key

@@ -110,9 +110,10 @@ pub(super) struct Stamp {
 
 impl Marker {
     async fn create(client: &Client, layout: &Layout) -> Result<Marker, Error> {
+        let creator = layout.creator(client).await?;
         Ok(Marker {
             client: client.clone(),
-            znode: OwnedZnode::create(client, &layout.submitters()).await?,
+            znode: creator.create_owned(client, &layout.submitters()).await?,
             sent: Mutex::default(),
             is_retired: AtomicBool::new(false),
             is_denied: AtomicBool::new(false),

@@ -16,10 +16,10 @@ use super::marker::Marker;
 use super::numbering::numbers_exhausted;
 use super::request::{Contents, Draft, Request};
 use super::reuse::Replacement;
-use super::{Submission, SubmittedTask, new_task_op};
+use super::{Submission, SubmittedTask};
 use crate::base::bulk::{batch_limit, window};
 use crate::base::session::{ErrorClass, classify};
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::call_receipts::{is_receipt_conflict, receipt_ops};
 use crate::tasks::record::call_receipt::receipt_of;
 use crate::tasks::record::{TaskHead, TaskId};
@@ -32,8 +32,9 @@ impl Submission<'_> {
     /// dropped once the first requests have been sent.
     pub(super) async fn send_all(
         &mut self,
+        creator: &Creator,
         marker: Option<Arc<Marker>>,
-        next: fn(&mut Self) -> Option<Draft>,
+        next: fn(&mut Self, &Creator) -> Option<Draft>,
         turn: impl Send,
     ) -> Result<(), Error> {
         let (mut in_flight, mut turn) = (FuturesOrdered::new(), Some(turn));
@@ -42,7 +43,7 @@ impl Submission<'_> {
             // Later tasks must not overtake a task that has to be sent again.
             while !has_failed
                 && in_flight.len() < window(&self.client, MAX_IN_FLIGHT)
-                && let Some(request) = next(self)
+                && let Some(request) = next(self, creator)
             {
                 in_flight.push_back(Request::send(&self.client, marker.as_ref(), request));
             }
@@ -67,7 +68,7 @@ impl Submission<'_> {
     }
 
     /// Builds the request for the next admitted tasks.
-    pub(super) fn next_creation(&mut self) -> Option<Draft> {
+    pub(super) fn next_creation(&mut self, creator: &Creator) -> Option<Draft> {
         let path = self.checkpoint.numbering().new_task_path(self.layout);
         let floor = self.sequencer.floor(&self.checkpoint);
         let (mut contents, mut ops) = (Contents { floor, ..Contents::default() }, Vec::new());
@@ -77,11 +78,11 @@ impl Submission<'_> {
             && let Some(&index) = self.todo.first()
         {
             let (head, payload) = &self.items[index];
-            let create = new_task_op(path.clone(), head, payload);
-            let receipt = receipt_ops(self.layout, &head.id);
+            let create = creator.new_task_op(path.clone(), head, payload);
+            let receipt = receipt_ops(creator, self.layout, &head.id);
             let sizes = receipt.iter().chain([&create]).map(|op| self.client.multi_op_size(op));
             bytes += sizes.sum::<usize>() + key_bytes(self.layout, head);
-            bytes += self.row_receipts.size_of(&self.client, index);
+            bytes += self.row_receipts.size_of(creator, &self.client, index);
             if !creates.is_empty() && bytes > batch_limit(&self.client) {
                 break;
             }
@@ -89,7 +90,7 @@ impl Submission<'_> {
                 Some(key) => key.take_over(&head.id, &mut ops),
                 None => {
                     let key = (self.layout.key(&head.options.key), head.id.as_str());
-                    GuardedKey::create(&self.client, key, self.guards_keys, &mut ops)
+                    GuardedKey::create(creator, &self.client, key, self.guards_keys, &mut ops)
                 }
             });
             ops.extend(receipt);
@@ -98,15 +99,16 @@ impl Submission<'_> {
             contents.tasks.push((index, key));
             creates.push(create);
         }
-        ops.extend(self.row_receipts.ops(&self.client, contents.tasks.iter().map(|it| it.0)));
+        let indices = contents.tasks.iter().map(|(index, _)| *index);
+        ops.extend(self.row_receipts.ops(creator, &self.client, indices));
         ops.extend(creates);
         (!ops.is_empty()).then_some((contents, ops))
     }
 
-    pub(super) fn next_replacement(&mut self) -> Option<Draft> {
+    pub(super) fn next_replacement(&mut self, creator: &Creator) -> Option<Draft> {
         let (index, Replacement { task, key, mut ops }) = self.replacements.pop_first()?;
-        ops.extend(receipt_ops(self.layout, &self.items[index].0.id));
-        ops.extend(self.row_receipts.ops(&self.client, [index].into_iter()));
+        ops.extend(receipt_ops(creator, self.layout, &self.items[index].0.id));
+        ops.extend(self.row_receipts.ops(creator, &self.client, [index].into_iter()));
         Some((Contents { tasks: vec![(index, Some(key))], replaced: Some(task), floor: 0 }, ops))
     }
 

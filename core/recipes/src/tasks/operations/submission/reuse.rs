@@ -26,7 +26,7 @@ use crate::tasks::operations::locate::{Location, is_gone, locate};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::Sequel;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
+use crate::tasks::record::{TaskHead, TaskId};
 
 /// How a submission continues after it has found its key in use.
 pub(super) enum Resolution {
@@ -170,6 +170,7 @@ impl Duplicate<'_> {
                 let Some(old) = first_attempt(data).filter(|old| old.scheduling.offer) else {
                     return Ok(None);
                 };
+                let creator = layout.creator(client).await?;
                 let (starts, version) = StartRecord::read(client, layout, worker).await?;
                 (!starts.covers(task, stat.czxid)).then(|| {
                     let mut head = self.head.clone();
@@ -178,7 +179,7 @@ impl Duplicate<'_> {
                         MultiOp::Check { path: layout.assignments(worker), version },
                         MultiOp::delete(layout.assignment(worker, task), stat.version),
                     ];
-                    ops.extend(create_task_ops(layout.task(task), &head, payload));
+                    ops.extend(creator.task_ops(layout.task(task), &head, payload));
                     ops
                 })
             }

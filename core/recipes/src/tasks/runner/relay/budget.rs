@@ -119,7 +119,12 @@ impl Keeper<'_> {
         if removable == 0 {
             return Ok(());
         }
-        let mut probe = Probe { client: &client, layout: &layout, admission: &mut self.admission };
+        let mut probe = Probe {
+            client: &client,
+            layout: &layout,
+            creator: layout.creator(&client).await?,
+            admission: &mut self.admission,
+        };
         let mut is_short = probe.is_full().await?;
         if !is_short && let Some(row) = refused {
             is_short = probe.is_blocked(&row, removable).await?;

@@ -56,12 +56,15 @@ pub(super) async fn campaign(
     is_leader: watch::Sender<bool>,
 ) -> Infallible {
     let (client, layout) = queue.session();
-    let election = LeaderElection::new(client.clone(), &layout.relays(table));
-    let mut terms = terms(&election, "".into(), OnExpiredClient::Lead);
+    let mut candidacy = None;
     loop {
         let elected = async {
-            layout.inherit_acl(&client.living()).await?;
-            terms.next().await
+            let creator = layout.creator(&client.living()).await?;
+            let candidacy = candidacy.get_or_insert_with(|| {
+                let election = LeaderElection::new(creator.attach(&client), &layout.relays(table));
+                terms(&election, "".into(), OnExpiredClient::Lead)
+            });
+            candidacy.next().await
         };
         match elected.await {
             Ok(leadership) => {

@@ -305,10 +305,14 @@ impl PendingReads<'_> {
         let worker = self.worker;
         let path = worker.layout.assignment(&worker.options.id, task);
         let delete = MultiOp::Delete { path, version: stat.version };
-        let dead = unreadable_letter_op(&worker.client, &worker.layout, task, data, reason);
+        let data = data.clone();
         let (client, layout, task) = (worker.client.clone(), worker.layout.clone(), task.clone());
         self.fetches.push_back(Box::pin(async move {
-            let committed = commit_settlement(&client, &layout, &task, vec![delete, dead]);
+            let committed = async {
+                let creator = layout.creator(&client).await?;
+                let dead = unreadable_letter_op(&creator, &client, &layout, &task, &data, reason);
+                commit_settlement(&client, &layout, &task, vec![delete, dead]).await
+            };
             Fetched::Rejected(committed.await.map(drop))
         }));
     }

@@ -65,7 +65,7 @@ impl WorkerLoop {
         let owns_marker = paused.is_some() && is_generated(&self.options.id);
         self.owns_pause_marker.store(owns_marker, Ordering::Relaxed);
         if owns_marker {
-            pause_marker::adopt(&self.client, &marker_path).await?;
+            pause_marker::adopt(&self.client, &self.layout, &self.options.id).await?;
         }
         let capacity = if paused.is_some() { 0 } else { capacity };
         if worker_head(&data) != Some(self.head(capacity)) {
