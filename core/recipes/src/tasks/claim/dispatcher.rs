@@ -159,7 +159,9 @@ impl Dispatcher {
             vanished: BTreeSet::new(),
             spread: 1,
         };
-        tokio::spawn(dispatcher.run());
+        let client = client.clone();
+        let layout = layout.clone();
+        tokio::spawn(async move { layout.keep_acl_fresh(&client, dispatcher.run()).await });
         requests
     }
 

@@ -68,13 +68,13 @@ impl Schedules {
         may_replace: impl Fn(&ScheduleRecord) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let wanted = ScheduleRecord::new(definition, now(&self.client))?;
-        self.update(&definition.name, |before| {
+        let update = self.update(&definition.name, |before| {
             let Some(Ok(before)) = before else { return Ok(Some(wanted.clone())) };
             may_replace(&before)?;
             let next = wanted.clone().replacing(&before);
             Ok((next != before).then_some(next))
-        })
-        .await
+        });
+        self.layout.keep_acl_fresh(&self.client, update).await
     }
 
     /// Adds a schedule like [`Schedules::add_definition`], given as a struct.

@@ -2,9 +2,11 @@
 //!
 //! The queue's ACL is that of `<root>/tasks`, or that of the root until `tasks` exists. A server
 //! sends no event when an ACL changes, so a client that creates znodes reads the ACL again once its
-//! copy is older than [`QUEUE_ACL_LIFETIME`]. An idle client reads nothing.
+//! copy is older than [`QUEUE_ACL_LIFETIME`]. To keep that read off a job's path, workers,
+//! leading masters and recent submitters renew their copy before it expires.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use futures::future::{BoxFuture, Shared, WeakShared};
 use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth, ThrottledOp};
 use pinfold_client::internal::{InheritedAcl, has_default_acl};
 use pinfold_client::{Acl, Client, Error, MultiOp, Outcome, Perms};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Creator, Layout};
 use crate::base::session::{ErrorClass, classify};
@@ -22,6 +24,10 @@ use crate::base::znode::{copyable_acl, parent};
 
 /// How long a client creates znodes with its copy of a queue's ACL before it reads the ACL again.
 pub const QUEUE_ACL_LIFETIME: Duration = Duration::from_secs(3);
+
+/// The age at which [`Layout::renew_acl`] renews a copy. The reply has the rest of the copy's
+/// lifetime to arrive.
+const RENEWAL_AGE: Duration = Duration::from_secs(2);
 
 /// The copy of a queue's ACL that the clones of one [`Layout`] share.
 #[derive(Debug, Default)]
@@ -35,8 +41,8 @@ type Read = BoxFuture<'static, Result<(), (Client, Error)>>;
 
 #[derive(Debug, Default)]
 struct State {
-    /// The time until which the ACL is not read again.
-    fresh_until: Option<Instant>,
+    /// When the copy arrived, or `None` if it must not be used again.
+    read_at: Option<Instant>,
     /// The read that concurrent callers share.
     read: Option<WeakShared<Read>>,
     /// The last ACL that has been checked with the server, and the verdict.
@@ -102,8 +108,47 @@ impl Layout {
         }
     }
 
+    /// Runs `work`, and renews the copy of the ACL meanwhile. If the copy has expired, its read
+    /// shares a round trip with the first request of `work`.
+    pub(crate) fn keep_acl_fresh<T>(
+        &self,
+        client: &Client,
+        work: impl Future<Output = T>,
+    ) -> impl Future<Output = T> {
+        // Without the box, the returned future would be twice the size of `work`.
+        let work = Box::pin(work);
+        async move {
+            tokio::select! {
+                biased;
+                never = self.renew_acl(client) => match never {},
+                output = work => output,
+            }
+        }
+    }
+
+    /// Keeps reading the ACL shortly before the copy expires.
+    pub(crate) async fn renew_acl(&self, client: &Client) -> Infallible {
+        if has_default_acl(client) {
+            return std::future::pending().await;
+        }
+        loop {
+            let read_at = self.state().read_at;
+            if let Some(read_at) = read_at.filter(|at| at.elapsed() < RENEWAL_AGE) {
+                sleep_until(read_at + RENEWAL_AGE).await;
+                continue;
+            }
+            // A call that joined a read during an outage would share its earlier connect timeout.
+            if client.state().is_connected() {
+                // After a failure the copy expires, and the next create reads the ACL itself.
+                drop(self.join_read(client).await);
+            }
+            sleep(RENEWAL_AGE).await;
+        }
+    }
+
     fn is_acl_stale(&self, client: &Client) -> bool {
-        !has_default_acl(client) && self.state().fresh_until.is_none_or(|at| at <= Instant::now())
+        !has_default_acl(client)
+            && self.state().read_at.is_none_or(|at| at.elapsed() >= QUEUE_ACL_LIFETIME)
     }
 
     /// Warns once for each session if new znodes are more open than the queue.
@@ -134,7 +179,7 @@ impl Layout {
 
     /// Makes the next update read the ACL.
     pub(super) fn expire_acl(&self) {
-        self.state().fresh_until = None;
+        self.state().read_at = None;
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -178,7 +223,7 @@ impl Layout {
             };
         }
         // Another client can create the queue at any moment.
-        state.fresh_until = (found != Found::Missing).then(|| Instant::now() + QUEUE_ACL_LIFETIME);
+        state.read_at = (found != Found::Missing).then(Instant::now);
         state.checked = verdict.map(|verdict| (found, verdict));
         Ok(())
     }

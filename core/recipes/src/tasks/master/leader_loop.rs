@@ -92,7 +92,7 @@ impl LeaderLoop<'_> {
         tokio::select! {
             biased;
             reason = self.leadership.lost() => TermEnd::Deposed(reason),
-            end = self.lead() => end,
+            end = self.layout.keep_acl_fresh(self.client, self.lead()) => end,
             never = self.announce_retention() => match never {},
             never = submitter.run() => match never {},
         }

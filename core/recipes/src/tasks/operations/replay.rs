@@ -49,7 +49,8 @@ pub(crate) async fn replay_many(
             tasks.iter().map(|task| Replay { client, layout, discards, task }).collect();
         let since = latest_task_zxid(client, layout);
         // Finish all reads before the first write, so that the new tasks are numbered in order.
-        let plans = join_all(replays.iter().map(Replay::plan)).await;
+        let plans = join_all(replays.iter().map(Replay::plan));
+        let plans = layout.keep_acl_fresh(client, plans).await;
         let since = since.await;
         let commits = replays.iter().zip(plans).map(|(replay, plan)| replay.commit(plan, since));
         outcomes.extend(join_all(commits).await);

@@ -98,7 +98,7 @@ pub(crate) async fn retry_many(
     tasks: &[TaskId],
 ) -> Vec<Result<RetryOutcome, Error>> {
     let mut retry = Retry::new(client, layout);
-    let together = Box::pin(retry.run(tasks)).await;
+    let together = layout.keep_acl_fresh(client, retry.run(tasks)).await;
     let mut outcomes = Vec::with_capacity(tasks.len());
     for task in tasks {
         outcomes.push(match &together {

@@ -292,7 +292,7 @@ impl<'a> Submission<'a> {
         if let Some(refresh) = refresh
             && let Ok(newer) = refresh.await
         {
-            sequencer.store(newer);
+            sequencer.store(client, layout, newer);
             // The floors of the lost requests are only valid for the same `tasks` znode.
             if newer.tasks.czxid == checkpoint.tasks.czxid {
                 self.checkpoint = newer;

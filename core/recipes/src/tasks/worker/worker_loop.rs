@@ -187,6 +187,7 @@ impl WorkerLoop {
                 }
                 never = self.warn_if_no_master(), if !self.has_own_master => match never {},
                 never = self.settle_interrupted() => match never {},
+                never = self.layout.renew_acl(&self.client) => match never {},
             };
             let (reason, failed) = failed;
             self.revoke_all(&reason);

@@ -46,7 +46,7 @@ impl Cancellation<'_> {
         let by = unique_id(self.client);
         let mut backoff = Backoff::new();
         loop {
-            match self.attempt(&by).await {
+            match self.layout.keep_acl_fresh(self.client, self.attempt(&by)).await {
                 Ok(Some(false)) => return Ok(false),
                 Ok(Some(true)) => {
                     let Cancellation { task, reason, layout, .. } = self;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use pinfold_client::{Client, Error, ErrorKind, SessionState, Watch};
+use tokio::task::JoinSet;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep};
 
@@ -33,6 +34,8 @@ pub(crate) struct Sequencer {
     /// the queue and the marker exist, and while the room in the queue and the keys are read.
     turn: tokio::sync::Mutex<TurnState>,
     known: Mutex<Option<KnownState>>,
+    /// The task that renews the queue's ACL. It is aborted when it is replaced or dropped.
+    acl_renewal: Mutex<JoinSet<()>>,
     pub(super) markers: Markers,
     key_order: KeyOrder,
 }
@@ -121,7 +124,7 @@ impl Sequencer {
         let opened = open_watched(client, layout, is_refuted).await;
         let (checkpoint, watch) = opened.inspect_err(|error| turn.record_error(error))?;
         turn.watch = watch;
-        self.store(checkpoint);
+        self.store(client, layout, checkpoint);
         Ok((turn, checkpoint))
     }
 
@@ -133,9 +136,18 @@ impl Sequencer {
         stale.map(|known| known.requested_at = now).is_some()
     }
 
-    pub(super) fn store(&self, checkpoint: Checkpoint) {
+    /// Stores a new checkpoint, and keeps the queue's ACL fresh for as long as that is usable.
+    /// After that, a submission reads both in one round trip.
+    pub(super) fn store(&self, client: &Client, layout: &Layout, checkpoint: Checkpoint) {
         let floor = self.floor(&checkpoint);
         *self.known() = Some(KnownState { checkpoint, requested_at: Instant::now(), floor });
+
+        let client = client.clone();
+        let layout = layout.clone();
+        let mut renewal = JoinSet::new();
+        renewal
+            .spawn(async move { layout.keep_acl_fresh(&client, sleep(MAX_CHECKPOINT_AGE)).await });
+        *self.acl_renewal.lock().unwrap_or_else(PoisonError::into_inner) = renewal;
     }
 
     /// Returns a lower bound on the number of a task that is sent now to the queue that
