@@ -1,0 +1,131 @@
+//! The table of costs, its text, and its comparison with the checked-in text.
+
+use std::fmt;
+
+use crate::link::Extensions;
+use crate::scene::Situation;
+
+const LEGEND: &str = "\
+Each cell has a call's sequential round trips, its requests, and its bytes in both directions.
+Requests and bytes include those that the call causes in the master and the worker.
+Pings and reads of ACLs count only among the requests of the last row.";
+
+const SECTIONS: [(&str, Extensions); 2] =
+    [("With Pinfold's extensions", Extensions::With), ("Without extensions", Extensions::Without)];
+
+const SITUATIONS: [(&str, Situation); 4] = [
+    ("busy", Situation::Busy),
+    ("quiet for 4 s", Situation::Quiet(4)),
+    ("quiet for 12 s", Situation::Quiet(12)),
+    ("5,000 jobs wait", Situation::Backlog(5_000)),
+];
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Cost {
+    pub(crate) round_trips: u64,
+    pub(crate) requests: u64,
+    pub(crate) bytes: u64,
+}
+
+impl Cost {
+    fn parse(cell: &str) -> Option<Cost> {
+        let mut numbers = cell.split_whitespace().map(|number| number.parse().ok());
+        Some(Cost {
+            round_trips: numbers.next()??,
+            requests: numbers.next()??,
+            bytes: numbers.next()??,
+        })
+    }
+
+    /// Allows a twentieth more requests, because a long call overlaps with the master's timers, and
+    /// a tenth more bytes, so that a new field in a record does not change every row.
+    fn exceeds(self, allowed: Cost) -> bool {
+        self.round_trips > allowed.round_trips
+            || self.requests > allowed.requests + allowed.requests / 20
+            || self.bytes > allowed.bytes + allowed.bytes / 10
+    }
+}
+
+/// The cost of each call in one situation, in the order of the calls.
+#[derive(Default)]
+pub(crate) struct Column(Vec<(&'static str, Cost)>);
+
+impl Column {
+    /// Keeps the lowest cost that `call` has had.
+    pub(crate) fn record(&mut self, call: &'static str, cost: Cost) {
+        let Some((_, lowest)) = self.0.iter_mut().find(|(name, _)| *name == call) else {
+            return self.0.push((call, cost));
+        };
+        lowest.round_trips = lowest.round_trips.min(cost.round_trips);
+        lowest.requests = lowest.requests.min(cost.requests);
+        lowest.bytes = lowest.bytes.min(cost.bytes);
+    }
+}
+
+struct Section {
+    title: &'static str,
+    columns: [Column; SITUATIONS.len()],
+}
+
+impl Section {
+    /// Finds a cell of this section in the text of a table.
+    fn find(&self, text: &str, call: &str, column: usize) -> Option<Cost> {
+        let section = text.split("\n\n").find(|section| section.starts_with(self.title))?;
+        let mut rows = section.lines().filter_map(|line| line.split_once('|'));
+        let (_, cells) = rows.find(|(name, _)| name.trim() == call)?;
+        Cost::parse(cells.split('|').nth(column)?)
+    }
+}
+
+pub(crate) struct Table([Section; SECTIONS.len()]);
+
+impl Table {
+    pub(crate) fn measure(measure: fn(Extensions, Situation) -> Column) -> Table {
+        Table(SECTIONS.map(|(title, extensions)| {
+            let columns = SITUATIONS.map(|(_, situation)| measure(extensions, situation));
+            Section { title, columns }
+        }))
+    }
+
+    /// Describes each cost that exceeds its cell in `text`, or that has no cell there.
+    pub(crate) fn growth_since(&self, text: &str) -> Vec<String> {
+        let mut growth = Vec::new();
+        for section in &self.0 {
+            for (index, (situation, _)) in SITUATIONS.iter().enumerate() {
+                for (call, cost) in &section.columns[index].0 {
+                    let cell = format!("{}; {situation}; {call}", section.title);
+                    match section.find(text, call, index) {
+                        None => growth.push(format!("{cell}: missing from the table")),
+                        Some(allowed) if cost.exceeds(allowed) => {
+                            growth.push(format!("{cell}: {cost:?} instead of {allowed:?}"));
+                        }
+                        Some(_) => {}
+                    }
+                }
+            }
+        }
+        growth
+    }
+}
+
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{LEGEND}")?;
+        for Section { title, columns } in &self.0 {
+            write!(f, "\n{title:30}")?;
+            for (situation, _) in SITUATIONS {
+                write!(f, " | {situation:>18}")?;
+            }
+            writeln!(f)?;
+            for (row, (call, _)) in columns[0].0.iter().enumerate() {
+                write!(f, "{call:30}")?;
+                for column in columns {
+                    let (_, Cost { round_trips, requests, bytes }) = column.0[row];
+                    write!(f, " | {round_trips:3} {requests:5} {bytes:8}")?;
+                }
+                writeln!(f)?;
+            }
+        }
+        Ok(())
+    }
+}
