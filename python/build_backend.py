@@ -3,6 +3,8 @@
 maturin can build only one of the two into a wheel, so this backend builds the executable itself and
 copies it to ``EXECUTABLE``. maturin packages the files in that directory as scripts, which pip
 installs into the environment's ``bin`` directory.
+
+The ``pyproject.toml`` files of both this directory and the repository's root use this backend.
 """
 
 import json
@@ -14,16 +16,13 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import maturin
 
-# The metadata hooks need no changes, so they are re-exported from maturin.
-from maturin import prepare_metadata_for_build_editable as prepare_metadata_for_build_editable
-from maturin import prepare_metadata_for_build_wheel as prepare_metadata_for_build_wheel
-
-HERE = Path(__file__).parent
+HERE = Path(__file__).resolve().parent
 EXECUTABLE = HERE / "pinfold._native.data/scripts/pinfold"
 # In an sdist, the workspace manifest is in the same directory as this file.
 WORKSPACE = HERE if (HERE / "Cargo.toml").exists() else HERE.parent
@@ -70,16 +69,24 @@ get_requires_for_build_editable = get_requires_for_build_wheel
 get_requires_for_build_sdist = get_requires_for_build_wheel
 
 
+def prepare_metadata_for_build_wheel(directory: str, settings: Any = None) -> str:
+    """Writes the ``.dist-info`` directory without compiling anything, and returns its name."""
+    return run_maturin(maturin.prepare_metadata_for_build_wheel, directory, settings)
+
+
+prepare_metadata_for_build_editable = prepare_metadata_for_build_wheel
+
+
 def build_wheel(directory: str, settings: Any = None, metadata: str | None = None) -> str:
     """Builds the wheel for ``pip install`` and returns its file name."""
     build_executable()
-    return str(maturin.build_wheel(directory, settings, metadata))
+    return run_maturin(maturin.build_wheel, directory, settings, metadata)
 
 
 def build_editable(directory: str, settings: Any = None, metadata: str | None = None) -> str:
     """Builds the wheel for ``pip install --editable`` and returns its file name."""
     build_executable()
-    return str(maturin.build_editable(directory, settings, metadata))
+    return run_maturin(maturin.build_editable, directory, settings, metadata)
 
 
 def build_sdist(directory: str, settings: Any = None) -> str:
@@ -88,7 +95,7 @@ def build_sdist(directory: str, settings: Any = None) -> str:
     maturin includes only the crates that the native module needs, so the executable's crate is
     added to the archive afterwards.
     """
-    name = str(maturin.build_sdist(directory, settings))
+    name = run_maturin(maturin.build_sdist, directory, settings)
     archive = Path(directory, name)
     with tempfile.TemporaryDirectory() as temp_dir:
         with tarfile.open(archive) as tar:
@@ -104,6 +111,21 @@ def build_sdist(directory: str, settings: Any = None) -> str:
         with tarfile.open(archive, "w:gz") as tar:
             tar.add(root, root.name)
     return name
+
+
+def run_maturin(
+    hook: Callable[..., str], directory: str, settings: Any, metadata: str | None = None
+) -> str:
+    """Calls a hook of maturin in ``HERE``, because it reads ``./pyproject.toml``."""
+    caller = Path.cwd()
+    arguments = [str(caller / directory), settings]
+    if metadata is not None:
+        arguments.append(str(caller / metadata))
+    os.chdir(HERE)
+    try:
+        return hook(*arguments)
+    finally:
+        os.chdir(caller)
 
 
 def build_executable() -> None:

@@ -73,7 +73,7 @@ pub(crate) struct Args {
     /// Build for these platforms, and skip installations from source [default: this machine's]
     #[arg(long, value_name = "TRIPLE", value_delimiter = ',', value_parser = target_names())]
     target: Vec<String>,
-    /// Package unoptimised code and skip installations from source; for tests and tutorials
+    /// Package unoptimised code and skip installations from source; for tests
     #[arg(long)]
     debug: bool,
     /// Build the packages without testing them

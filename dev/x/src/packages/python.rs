@@ -7,7 +7,7 @@ use super::{Job, Kind, Step, VERSION, interpreters, sources, wheel};
 use crate::build::{cache, python, workspace};
 use crate::guides::applications::check_sum;
 use crate::step;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use fs_err as fs;
 use pinfold_process::ServerProcess;
 use std::ffi::OsStr;
@@ -22,6 +22,11 @@ pub(super) const STEPS: &[Step] = &[
         description: "running the wheel",
         kind: Kind::Emulate,
         run: interpreters::test_stable_wheel,
+    },
+    Step {
+        description: "resolving the Python package in the repository",
+        kind: Kind::Install,
+        run: test_metadata,
     },
     Step { description: "installing the sdist", kind: Kind::FromSource, run: test_sdist },
     Step {
@@ -95,12 +100,36 @@ fn test_application(dir: &Path, python: &Path) -> Result<()> {
         mypy.arg(name);
     }
     step::run(mypy.current_dir(dir))?;
+    run_task(dir, python, "tasks:app", "call.py")
+}
 
+/// Starts a server and the workers of `app` in `dir`, and checks the sum that `caller` prints.
+fn run_task(dir: &Path, python: &Path, app: &str, caller: &str) -> Result<()> {
     let program = python.with_file_name("pinfold");
     let server = ServerProcess::pinfold(&program, &dir.join("application-data"), 0)?;
-    let mut work = command(&program, &["work", "tasks:app", "--processes", "4"]);
+    let mut work = command(&program, &["work", app, "--processes", "4"]);
     work.current_dir(dir);
-    check_sum(work, command(python, &["call.py"]).current_dir(dir), server.address())
+    check_sum(work, command(python, &[caller]).current_dir(dir), server.address())
+}
+
+/// Checks that pip finds the package both at the repository's root and in its own directory.
+/// Unlike an installation from source, this compiles nothing.
+fn test_metadata(_job: &Job) -> Result<()> {
+    let python = PathBuf::from(toolchain::tool("python")?.get_program());
+    for source in [workspace::root(), package()] {
+        let mut pip = cache::pip()?;
+        step::prepend_path(&mut pip, &python.with_file_name(""));
+        pip.arg("--python").arg(&python);
+        pip.args(["install", "--dry-run", "--no-index", "--no-build-isolation", "--report=-"]);
+        let report: serde_json::Value = serde_json::from_str(&step::output(pip.arg(&source))?)?;
+        let metadata = &report["install"][0]["metadata"];
+        ensure!(
+            metadata["name"] == "pinfold" && metadata["version"] == VERSION,
+            "expected pinfold {VERSION} in {}, but pip found {metadata}",
+            source.display()
+        );
+    }
+    Ok(())
 }
 
 fn test_sdist(job: &Job) -> Result<()> {
@@ -110,7 +139,7 @@ fn test_sdist(job: &Job) -> Result<()> {
 
 fn test_git(job: &Job) -> Result<()> {
     // pip before 23.1 rejects a `file://` URL that is prefixed with the package name.
-    let address = format!("git+{}#subdirectory=python", sources::git_url());
+    let address = format!("git+{}", sources::git_url());
     let python = install_from_source(&job.dir("python-git")?, address.as_ref())?;
     trial::check_version(&mut command(&python, &["-m", "pinfold", "--version"]))
 }
@@ -123,6 +152,8 @@ fn install_from_source(dir: &Path, package: &OsStr) -> Result<PathBuf> {
     check_licences(&python::site_packages(&python)?)?;
     let start = |source: &Path| Ok(command(&python, &[source.as_os_str()]));
     Trial { dir, extension: "py", start: &start }.run_hello()?;
+    fs::copy(workspace::root().join("examples/guides/front/shop.py"), dir.join("shop.py"))?;
+    run_task(dir, &python, "shop:app", "shop.py")?;
     Ok(python)
 }
 

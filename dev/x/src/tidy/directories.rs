@@ -12,8 +12,9 @@ const TOP_LEVEL: &[&str] = &[
     "LICENSE",
     "README.md",
     "SECURITY.md",
-    // npm needs a manifest at the root to install a package from a git URL.
+    // npm and pip need a manifest at the root to install a package from a git URL.
     "package.json",
+    "pyproject.toml",
     "docs",
     "core",
     "server",
