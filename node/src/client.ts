@@ -30,7 +30,6 @@ import {
   type Created,
   type CreateMode,
   type Data,
-  ErrorCode,
   type Identity,
   type SessionState,
   type Stat,
@@ -193,7 +192,7 @@ export class Client extends EventEmitter<ClientEvents> {
         argument.ttl("ttlMs", ttlMs),
       );
     };
-    return this.inbox.call(submit, record.created, undefined, orphan);
+    return this.inbox.call(submit, record.created);
   }
 
   /** Deletes a znode without children, if its version is `version`; -1 for any. */
@@ -257,9 +256,7 @@ export class Client extends EventEmitter<ClientEvents> {
 
   /** Applies all operations or none. If it fails, the error's `opIndex` names the culprit. */
   multi(ops: readonly MultiOp[]): Promise<MultiResult[]> {
-    const failed = (error: NativeError): PinfoldError =>
-      ops[error[5] ?? -1]?.op === "create" ? orphan(error) : PinfoldError.fromNative(error);
-    return this.inbox.call((to) => to.multi(multiOps(ops)), record.multi, undefined, failed);
+    return this.inbox.call((to) => to.multi(multiOps(ops)), record.multi);
   }
 
   /**
@@ -467,15 +464,6 @@ export class Client extends EventEmitter<ClientEvents> {
 }
 
 bindListeners(Client.prototype);
-
-/** Why a znode was not created: where NO_NODE says that there is none, it means the parent. */
-function orphan(error: NativeError): PinfoldError {
-  const [code, name, message, path, ...rest] = error;
-  if (code !== ErrorCode.NO_NODE || path === null) return PinfoldError.fromNative(error);
-  const parent = path.slice(0, path.lastIndexOf("/")) || "/, where the chroot is,";
-  const named = message.replace("the node does not exist", `there is no parent ${parent}`);
-  return PinfoldError.fromNative([code, name, named, path, ...rest]);
-}
 
 function over(codeName: "AUTH_FAILED" | "SESSION_EXPIRED", message: string): PinfoldError {
   return new PinfoldError(codeName, message, { outcome: "session_over" });

@@ -27,6 +27,10 @@ impl Hosts {
                 format!("invalid connect string {text:?}: {reason}"),
             )
         };
+        if text.contains("://") {
+            let expected = "expected HOST:PORT,HOST:PORT/chroot, such as 127.0.0.1:2181";
+            return Err(invalid(format!("it must not be a URL with a scheme; {expected}")));
+        }
         let (list, chroot) = match text.find('/') {
             Some(slash) => text.split_at(slash),
             None => (text, ""),
@@ -125,6 +129,15 @@ mod tests {
         assert_eq!(Hosts::parse("a:1/").unwrap().chroot, "");
         for text in ["", "/app", "a:x", "a:0", "a:1/app/", ":1"] {
             assert!(Hosts::parse(text).is_err(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn url_is_rejected_with_the_expected_form() {
+        for text in ["zk://a:1", "http://a/app", "a:1,tcp://b:2"] {
+            let error = Hosts::parse(text).unwrap_err();
+            assert!(error.is(ErrorCode::BadArguments), "{error}");
+            assert!(error.message().contains("URL with a scheme; expected HOST:PORT"), "{error}");
         }
     }
 

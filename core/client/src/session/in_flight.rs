@@ -142,15 +142,29 @@ impl PendingRequest {
 
     /// Adds the path of this request, or of its failed multi operation, to `error`.
     pub(crate) fn add_path(&self, error: Error) -> Error {
-        let path = match &self.subject {
-            Subject::Ops(paths) => error.op_index().and_then(|index| paths.get(index)).cloned(),
-            _ => self.path().map(str::to_owned),
+        let (path, is_create) = match &self.subject {
+            Subject::Ops(ops) => match error.op_index().and_then(|index| ops.get(index)) {
+                Some(op) => (Some(op.path.as_str()), op.is_create),
+                None => return error,
+            },
+            _ => (self.path(), matches!(self.kind, ReplyKind::Created | ReplyKind::CreatedPath)),
         };
-        match path {
-            Some(path) => error.with_path(path),
-            None => error,
+        let Some(path) = path else { return error };
+        if is_create && error.is(ErrorCode::NoNode) {
+            return missing_parent(path).with_op_index(error.op_index());
         }
+        error.with_path(path)
     }
+}
+
+/// Returns the `NO_NODE` error for a create of `path`, where that code refers to the parent.
+fn missing_parent(path: &str) -> Error {
+    let message = match path.rsplit_once('/') {
+        Some((parent, _)) if !parent.is_empty() => format!("there is no parent {parent}"),
+        // The root of a server always exists.
+        _ => "there is no parent, because the chroot does not exist".to_owned(),
+    };
+    Error::new(ErrorCode::NoNode, message).with_path(path)
 }
 
 /// The watches that a request removes. The path includes the chroot.
@@ -166,17 +180,28 @@ pub(crate) enum Subject {
     Path(String),
     /// A read is kept in full, because it may have to be sent again.
     Read(Request),
-    /// The path of each operation in a multi.
-    Ops(Vec<String>),
+    /// The operations of a multi.
+    Ops(Vec<OpSubject>),
+}
+
+/// The parts of a multi operation that describe its failure.
+pub(crate) struct OpSubject {
+    path: String,
+    is_create: bool,
+}
+
+impl OpSubject {
+    fn of(op: MultiOp) -> OpSubject {
+        let is_create = matches!(op, MultiOp::Create { .. });
+        OpSubject { path: op.into_path(), is_create }
+    }
 }
 
 impl Subject {
     /// Extracts the parts to keep from a request that has been encoded.
     pub(crate) fn of(request: Request) -> Subject {
         match request {
-            Request::Multi { ops } => {
-                Subject::Ops(ops.into_iter().map(MultiOp::into_path).collect())
-            }
+            Request::Multi { ops } => Subject::Ops(ops.into_iter().map(OpSubject::of).collect()),
             request if request.is_read() => Subject::Read(request),
             request => request.into_path().map_or(Subject::None, Subject::Path),
         }
