@@ -16,6 +16,7 @@ from typing import Any, Protocol, TypeVar
 from .._client.limit import LATE, seconds
 from .._client.table import ClientOptions
 from .._native import Op, describe_options
+from .._option_names import unknown_option
 from .._vocabulary import CallTimeoutError, CancelledError, SessionExpiredError
 from ..client import Client
 from .sessions import Membership
@@ -166,10 +167,9 @@ class Connection:
 def _checked(options: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the options that are set. Raises :class:`TypeError` if one has the wrong type."""
     if unknown := options.keys() - ClientOptions.__optional_keys__:
-        own = "hosts, keep_results, keep_failed, max_results, max_receipts, abilities, max_waiting"
-        own += ", submit_timeout, serializer, task_defaults"
-        valid = ", ".join([own, *ClientOptions.__annotations__])
-        raise TypeError(f"App has no option {min(unknown)!r}; valid options are {valid}")
+        own = ["hosts", "keep_results", "keep_failed", "max_results", "max_receipts", "abilities"]
+        own += ["max_waiting", "submit_timeout", "serializer", "task_defaults"]
+        raise unknown_option("App", min(unknown), [*own, *ClientOptions.__annotations__])
     given = {name: value for name, value in options.items() if value is not None}
     # Every process opens a client, so an iterator would be empty for the second one.
     given |= {name: list(given[name]) for name in given.keys() & {"auth", "default_acl"}}

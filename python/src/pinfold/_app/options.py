@@ -12,6 +12,7 @@ from .. import _conversion as to
 from .._client.duration import Duration, to_milliseconds
 from .._client.table import PLAIN_TASK_OPTIONS, PlainTaskOptions
 from .._native import Template, Templates
+from .._option_names import unknown_option
 from .job import Job, check_id
 from .retry_on import RetryOn, to_predicate
 
@@ -103,19 +104,22 @@ def refuse_retry_on(task: str, options: Mapping[str, Any]) -> None:
 
 
 def pass_options(
-    subject: str, receive: Callable[[str, Template | None], T], options: Mapping[str, Any]
+    subject: str,
+    receive: Callable[[str, Template | None], T],
+    options: Mapping[str, Any],
+    own: Collection[str] = (),
 ) -> T:
     """Checks the types of a task's options, and passes them to the core, which checks the values.
 
-    ``receive`` gets the options as JSON, and the task of ``on_failure``.
+    ``receive`` gets the options as JSON, and the task of ``on_failure``. ``own`` names the options
+    that the caller handles itself, so that an error can suggest them too.
     """
     converted: dict[str, Any] = {}
     for name, value in options.items():
         if name in _NOT_STORED:
             continue
         if name not in _OPTIONS:
-            valid = ", ".join([*_OPTIONS, *_NOT_STORED])
-            raise TypeError(f"{subject} has no option {name!r}; valid options are {valid}")
+            raise unknown_option(subject, name, [*_OPTIONS, *_NOT_STORED, *own])
         table_name, convert = _OPTIONS[name]
         converted[table_name] = None if value is None else convert(f"{subject}: {name}", value)
     try:

@@ -9,6 +9,7 @@ from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from .._client.duration import Duration, to_milliseconds
+from .._option_names import unknown_option
 from .._vocabulary import MissedTimes
 from .job_info import to_arguments, to_time
 from .options import zone_name
@@ -66,8 +67,7 @@ def define_schedule(
 ) -> dict[str, Any]:
     """Checks the types of a schedule's options, and returns its JSON form for the core."""
     if unknown := given.keys() - ScheduleOptions.__optional_keys__:
-        valid = ", ".join(ScheduleOptions.__annotations__)
-        raise TypeError(f"schedule {name} has no option {min(unknown)!r}; its options are {valid}")
+        raise unknown_option(f"schedule {name}", min(unknown), ScheduleOptions.__annotations__)
     cron, every = given.get("cron"), given.get("every")
     args, kwargs = given.get("args", ()), given.get("kwargs") or {}
     skip_overlap = given.get("skip_overlap", False)

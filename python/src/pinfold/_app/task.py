@@ -83,7 +83,8 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         self._app, self._function = app, function
         self._signature = Signature(name, function, app._serializer, isinstance(self, DefinedTask))
         receive = functools.partial(app._templates.template, list(self._names))
-        template = pass_options(f"task {name}", receive, options)
+        own = ("name", "aliases") if isinstance(self, DefinedTask) else ()
+        template = pass_options(f"task {name}", receive, options, own)
         defaults = dict(app._task_defaults)
         if not template.has_on_failure():
             defaults.pop("on_failure", None)

@@ -7,6 +7,8 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
+from .._option_names import unknown_option
+
 _Init = TypeVar("_Init", bound=Callable[..., None])
 
 
@@ -25,9 +27,7 @@ def documented(options: Mapping[str, str]) -> Callable[[_Init], _Init]:
         def checked(self: Any, *arguments: Any, **keywords: Any) -> None:
             unknown = next((name for name in keywords if name not in names), None)
             if unknown is not None:
-                kind = type(self).__name__
-                valid = ", ".join(names)
-                raise TypeError(f"{kind} has no option {unknown!r}; valid options are {valid}")
+                raise unknown_option(type(self).__name__, unknown, names)
             init(self, *arguments, **keywords)
 
         param_docs = [f":param {name}: {options[name]}" for name in names if name in options]

@@ -9,6 +9,7 @@ from typing import Any
 from ... import _conversion as to
 from ... import _vocabulary as vocabulary
 from ..._native import Op
+from ..._option_names import unknown_option
 from ..._vocabulary import SUBMIT_OPTIONS, QueueCounts, QueueMetrics, TaskResult
 from ..followed import follow
 from ..given import own_client
@@ -268,8 +269,7 @@ def submit_options(options: dict[str, Any]) -> list[Any]:
     """Returns the option values in API table order, with ``None`` for each default."""
     unknown = options.keys() - set(SUBMIT_OPTIONS)
     if unknown:
-        valid = ", ".join(SUBMIT_OPTIONS)
-        raise TypeError(f"submit has no option {min(unknown)!r}; valid options are {valid}")
+        raise unknown_option("submit", min(unknown), SUBMIT_OPTIONS)
     if "needs" in options:
         options["needs"] = to.words("needs", options["needs"])
     return [options.get(name) for name in SUBMIT_OPTIONS]

@@ -1,0 +1,52 @@
+"""Tests that an error names the likely mistake."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import closing
+from typing import Any
+
+import pytest
+
+import pinfold
+
+
+@pytest.mark.parametrize(
+    ("call", "nearest"),
+    [
+        (lambda app: app.task(len, max_atempts=2), "max_attempts"),
+        (lambda app: app.task(len, max_retries=2), "max_attempts"),
+        (lambda app: app.task(len, alias=["size"]), "aliases"),
+        (lambda app: app.remote("a").options(timeLimit=2), "time_limit"),
+        (lambda app: app.task(len).schedule(evry=60), "every"),
+        (lambda app: pinfold.App("/a", host="a"), "hosts"),
+        (lambda app: pinfold.App("/a", task_defaults={"timeout": 1}), "time_limit"),
+        (lambda app: pinfold.Client("127.0.0.1:1", session_timeout=1), "session_timeout_ms"),
+        (lambda app: pinfold.Server(datadir="a"), "data_dir"),
+    ],
+)
+def test_misspelt_option_gets_a_suggestion(call: Callable[[Any], object], nearest: str) -> None:
+    with closing(pinfold.App("/shop")) as app:
+        with pytest.raises(TypeError, match=rf"Did you mean '{nearest}'\?$"):
+            call(app)
+
+
+def test_only_a_similar_option_is_suggested(hosts: str) -> None:
+    with pinfold.Client(hosts) as client:
+        queue = pinfold.TaskQueue(client, "/queue")
+        with pytest.raises(TypeError, match="Did you mean 'delay_ms'"):
+            queue.submit(b"", delay=1)
+        with pytest.raises(TypeError, match=r"no option 'colour'; valid options are [\w, ]+$"):
+            queue.submit(b"", colour=1)
+
+
+def test_only_a_create_blames_the_parent(hosts: str) -> None:
+    with pinfold.Client(hosts) as client:
+        with pytest.raises(pinfold.NoNodeError, match="there is no parent /a ") as raised:
+            client.create("/a/b")
+        assert raised.value.path == "/a/b"
+        with pytest.raises(pinfold.NoNodeError, match="the node does not exist"):
+            client.delete("/a/b")
+    with pinfold.Client(f"{hosts}/absent") as client:
+        with pytest.raises(pinfold.NoNodeError, match="the chroot does not exist"):
+            client.create("/a")
