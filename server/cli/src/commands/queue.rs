@@ -18,6 +18,7 @@ use crate::output::{self, escape};
 
 mod attempts;
 mod counts;
+mod existence;
 mod limit;
 mod log;
 mod metadata;
@@ -31,6 +32,7 @@ mod stdin;
 mod worker;
 
 use attempts::parse_attempts;
+use existence::warn_if_missing;
 use operator::{Cancel, DeadArgs, Drain, PauseArgs, Replay, ReportArgs, Selection};
 use selection::with_aliases;
 use worker::Work;
@@ -318,14 +320,17 @@ async fn submit(arguments: &Submit) -> Result<u8, Failure> {
     .await
 }
 
-/// Connects and runs `work` on the queue at `root`.
+/// Connects and runs `work` on the queue at `root`, with a warning if it does not exist.
 async fn with_queue(
     session: &QueueSession,
     root: &str,
     work: impl AsyncFnOnce(TaskQueue) -> Result<u8, Failure>,
 ) -> Result<u8, Failure> {
-    with_client(session, root, async |client| work(TaskQueue::new(client.clone(), root)).await)
-        .await
+    with_client(session, root, async |client| {
+        let queue = TaskQueue::new(client.clone(), root);
+        warn_if_missing(client, root, work(queue)).await
+    })
+    .await
 }
 
 /// Connects and runs `work`, whose errors concern the queue at `root`. The session is closed

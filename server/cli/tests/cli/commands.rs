@@ -11,6 +11,7 @@ mod credentials;
 mod discovery;
 mod inspection;
 mod limits;
+mod mistakes;
 mod named_tasks;
 mod options;
 mod screen;

@@ -1,13 +1,18 @@
 //! `pinfold queue purge`, which deletes jobs in bulk.
 
+use std::time::Duration;
+
 use clap::Args;
-use pinfold_recipes::inspect::JobState;
-use pinfold_recipes::{PurgeOptions, TaskState};
+use pinfold_recipes::inspect::{JobReader, JobState};
+use pinfold_recipes::{PurgeOptions, TaskQueue, TaskState};
 
 use super::selection::Filters;
-use super::{QueueSession, print, with_queue};
+use super::{QueueSession, print, with_client};
 use crate::commands::Failure;
 use crate::output::Progress;
+
+/// The longest time for which counting the jobs that are not due may delay a purge.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A value of `--state`: a kind of record, or a part of one that an App distinguishes.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +67,11 @@ pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
             State::Job(state) => job_states.push(state),
         }
     }
-    with_queue(session, root, async |queue| {
+    with_client(session, root, async |client| {
+        let queue = TaskQueue::new(client.clone(), root);
+        if task_states.contains(&TaskState::Waiting) {
+            warn_of_jobs_not_due(&queue, filters, &job_states).await;
+        }
         let options = PurgeOptions::from(filters.select_for_deletion(&queue, job_states).await?);
         let options = options.states(task_states).dry_run(*dry_run);
         let progress = Progress::timing(if *dry_run { "counting jobs" } else { "purging jobs" });
@@ -77,6 +86,40 @@ pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
         Ok(0)
     })
     .await
+}
+
+/// Warns if `--state waiting` selects jobs that `queue counts` and the console do not call waiting.
+/// The user has asked for the states in `named`, so those need no warning.
+async fn warn_of_jobs_not_due(queue: &TaskQueue, filters: &Filters, named: &[JobState]) {
+    let mut implied = vec![JobState::Delayed, JobState::Blocked];
+    implied.retain(|state| !named.contains(state));
+    if implied.is_empty() {
+        return;
+    }
+    let counting = async {
+        let selection = filters.select(queue, implied).await?;
+        JobReader::open(queue).await?.counts_by_function(&selection).await
+    };
+    let included = match tokio::time::timeout(COUNT_TIMEOUT, counting).await {
+        Ok(Ok(by_task)) if by_task.is_empty() => return,
+        Ok(Ok(by_task)) => {
+            let mut parts = Vec::new();
+            for (state, name) in JobState::all() {
+                let count: u64 = by_task.values().filter_map(|counts| counts.get(&state)).sum();
+                match count {
+                    0 => {}
+                    1 => parts.push(format!("1 {name} job")),
+                    _ => parts.push(format!("{count} {name} jobs")),
+                }
+            }
+            parts.join(" and ")
+        }
+        // A purge must not fail or stall for the sake of its warning.
+        Ok(Err(_)) | Err(_) => "any delayed and blocked jobs".to_owned(),
+    };
+    crate::print_error(format_args!(
+        "warning: --state waiting includes {included}; --state due leaves such jobs out"
+    ));
 }
 
 fn parse_state(name: &str) -> Result<State, String> {

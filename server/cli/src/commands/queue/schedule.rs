@@ -9,6 +9,7 @@ use pinfold_recipes::{
 };
 
 use super::attempts::parse_attempts;
+use super::existence::warn_if_missing;
 use super::limit::LimitArgs;
 use super::metadata::MetadataArgs;
 use super::print;
@@ -135,7 +136,12 @@ pub(crate) async fn run(command: &ScheduleCommand) -> Result<u8, Failure> {
     session
         .run(async |client| {
             let schedules = Schedules::new(client.clone(), root);
-            match execute(command, &schedules).await {
+            let work = execute(command, &schedules);
+            let outcome = match command {
+                ScheduleCommand::Add(_) => work.await,
+                _ => warn_if_missing(client, root, work).await,
+            };
+            match outcome {
                 Err(failure) => Err(add_path_context(client, root, failure).await),
                 status => status,
             }

@@ -1,0 +1,61 @@
+//! Tests of the warnings and errors that name a likely mistake.
+
+use pinfold_server::Server;
+
+use super::znodes::{stderr_of, stdout_of};
+use super::{pinfold, server, text};
+
+/// Runs a `queue` command that must succeed, with the default log level. Returns its standard
+/// error.
+fn warnings(server: &Server, line: &str) -> String {
+    let mut command = pinfold(server, &["queue"]);
+    let output = command.args(line.split(' ')).env_remove("PINFOLD_LOG").output().unwrap();
+    assert!(output.status.success(), "{line}: {output:?}");
+    text(&output.stderr).to_owned()
+}
+
+#[test]
+fn missing_queue_causes_one_warning() {
+    let server = server();
+    assert_eq!(warnings(&server, "submit /apps/shop x"), "");
+    assert_eq!(warnings(&server, "purge /apps/shop"), "");
+    // `pause` comes last, because it creates the queue.
+    for verb in ["ls", "counts", "dead", "drain", "retry", "resume", "schedule ls", "pause"] {
+        assert_eq!(warnings(&server, &format!("{verb} /apps/shop/")), "", "{verb}");
+        for root in ["/typo", "/apps"] {
+            let logged = warnings(&server, &format!("{verb} {root}"));
+            let expected = format!("the queue {root} does not exist");
+            assert_eq!(logged.matches(&expected).count(), 1, "{verb}: {logged}");
+        }
+    }
+}
+
+#[test]
+fn queue_with_only_a_schedule_causes_no_warning() {
+    let server = server();
+    assert_eq!(warnings(&server, "schedule add /q nightly x --cron @daily"), "");
+    assert_eq!(warnings(&server, "schedule ls /q"), "");
+}
+
+#[test]
+fn purge_warns_of_the_selected_jobs_that_are_not_due() {
+    let server = server();
+    for flags in ["a", "b --delay 1h", "c --delay 1h", "c --after t-0000000000"] {
+        warnings(&server, &format!("submit /q x --name {flags}"));
+    }
+    for flags in ["--name a", "--state due", "--state delayed", "--state waiting,delayed,blocked"] {
+        assert_eq!(warnings(&server, &format!("purge /q --dry-run {flags}")), "", "{flags}");
+    }
+    assert_eq!(stdout_of(&server, &["queue", "purge", "/q", "--dry-run"]), "would purge 4 jobs\n");
+    for line in ["purge /q --dry-run", "purge /q --state waiting"] {
+        let logged = warnings(&server, line);
+        assert!(logged.contains("2 delayed jobs and 1 blocked job; --state due"), "{logged}");
+    }
+}
+
+#[test]
+fn create_names_the_missing_parent() {
+    let server = server();
+    let error = stderr_of(&server, &["create", "/a/b"]);
+    assert_eq!(error, "pinfold: /a/b: NO_NODE: there is no parent /a\n");
+}
