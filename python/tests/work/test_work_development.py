@@ -1,18 +1,47 @@
-"""Tests `--reload` and `breakpoint()` under `pinfold work`."""
+"""Tests the console of `--dev`, `--reload` and `breakpoint()` under `pinfold work`."""
 
 from __future__ import annotations
 
 import fcntl
+import json
 import os
 import pty
 import subprocess
 import sys
 import termios
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 from supervised import PATIENCE, submitter, supervise
 
 APP = "import pinfold\napp = pinfold.App('/hazards')\n"
+
+
+def pause_in_console(address: str, login: str | None) -> int:
+    """Asks the console to pause the queue, and returns the HTTP status."""
+    headers = {"Authorization": f"digest {login}"} if login else {}
+    body = json.dumps({"path": "/hazards", "action": "pause"})
+    with closing(HTTPConnection(address, timeout=PATIENCE)) as connection:
+        connection.request("POST", "/console/api/queue-action", body, headers)
+        with connection.getresponse() as response:
+            return response.status
+
+
+def test_each_dev_server_has_a_console_with_its_own_password(tmp_path: Path) -> None:
+    line = r"console at http://(127\.0\.0\.1:\d+)/console and log in with (admin:\w{32})"
+    with (
+        supervise(tmp_path, "127.0.0.1:0", "-p1", "--dev") as first,
+        supervise(tmp_path, "127.0.0.1:0", "-p1", "--dev") as second,
+    ):
+        [(address, login)] = first.wait_for(line)
+        [(_, other_login)] = second.wait_for(line)
+        first.wait_for("INFO ready")
+        second.wait_for("INFO ready")
+        assert pause_in_console(address, None) == 401
+        assert pause_in_console(address, other_login) == 403
+        assert pause_in_console(address, login) == 200
+        assert first.stop() == second.stop() == 0
 
 
 def test_reload_follows_the_sources_and_keeps_the_jobs(tmp_path: Path) -> None:

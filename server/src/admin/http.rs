@@ -128,6 +128,9 @@ impl HttpPort {
         let rate_limits = Arc::new(RateLimits::default());
         let console = Arc::new(Console::new(shared.clone(), serve_local));
         if service == HttpService::Admin && shared.config.credentials.console {
+            if let Some(address) = self.address() {
+                tracing::info!("the console is at {address}{CONSOLE}");
+            }
             tokio::spawn(console.clone().record());
         }
         let mut connections = OpenConnections::default();

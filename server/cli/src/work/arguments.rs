@@ -55,7 +55,8 @@ pub(crate) struct WorkArgs {
     concurrency: NonZeroU16,
     #[command(flatten)]
     pub(super) selection: TaskSelection,
-    /// Starts a temporary server at --hosts. Its data is deleted when the command exits.
+    /// Starts a temporary server at --hosts, and logs the address of its web console. Its data is
+    /// deleted when the command exits.
     #[arg(long)]
     pub(super) dev: bool,
     /// Restarts the processes when a source file below the current directory changes, or the

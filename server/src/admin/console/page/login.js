@@ -57,6 +57,11 @@ export function LoginHint({ what }) {
 
 export function LoginHelp() {
   return html`<section class="card prose">
+    <h2>In development</h2>
+    <p>
+      <code>pinfold work --dev</code> logs <code>admin:PASSWORD</code> beside the console's address
+      when it starts. Enter all of that text at the top of this page.
+    </p>
     <h2>Administrators</h2>
     <p>
       An administrator can change znodes and jobs, as far as their ACLs allow. The super user is an
