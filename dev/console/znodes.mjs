@@ -90,9 +90,12 @@ export function znodeTests() {
   test("sessions, servers and charts are shown", async () => {
     await open("sessions");
     await page.getByRole("cell", { name: "127.0.0.1" }).first().waitFor();
+    assert.doesNotMatch(await page.innerText("tbody"), /[A-Z]{4}|\d{4} ms/);
     await checkAndCapture("sessions");
     await open("servers");
     await waitForText("This is a standalone server.");
+    await waitForText(/^[\d.,]+ [KM]iB$/);
+    assert.doesNotMatch(await page.innerText("main"), /\d\d,\d{3} B/);
     await checkAndCapture("servers");
     await open("charts");
     // A chart needs two samples, which are taken ten seconds apart.

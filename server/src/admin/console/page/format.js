@@ -8,7 +8,19 @@ export const count = (value) => value.toLocaleString("en");
 
 export const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 
-export const size = (bytes) => `${count(bytes)} B`;
+const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+
+/** Returns the name of the largest unit that does not exceed `bytes`, and its size in bytes. */
+export function sizeUnit(bytes) {
+  const power = Math.floor(Math.log2(Math.max(bytes, 1)) / 10);
+  return { unit: SIZE_UNITS[power], scale: 1024 ** power };
+}
+
+/** Formats a number of bytes with at most one decimal, such as `63.8 KiB`. */
+export function size(bytes) {
+  const { unit, scale } = sizeUnit(bytes);
+  return `${(bytes / scale).toLocaleString("en", { maximumFractionDigits: 1 })} ${unit}`;
+}
 
 /** Formats a duration with at most two units, such as `2 min 5 s`. */
 export function duration(ms) {

@@ -2,9 +2,37 @@
 
 import { get, useLive } from "./api.js";
 import { Chart } from "./chart.js";
-import { size } from "./format.js";
+import { count, duration, size, sizeUnit } from "./format.js";
 import { Facts, Loaded, Table } from "./parts.js";
 import { html } from "./preact.js";
+
+/** The operations by ZooKeeper's abbreviations, which the API shares with the admin commands. */
+const OPERATIONS = {
+  ADDW: "Add a watch",
+  CHEC: "Check a version",
+  CHKW: "Check watches",
+  CLOS: "Close the session",
+  CREA: "Create a znode",
+  DELE: "Delete a znode",
+  EXIS: "Check existence",
+  GETA: "Read an ACL",
+  GETACN: "Count descendants",
+  GETC: "List children",
+  GETD: "Read data",
+  GETE: "List ephemeral znodes",
+  HOMI: "List identities",
+  MLTR: "Read several znodes",
+  MULT: "Transaction",
+  PING: "Heartbeat",
+  RECO: "Change the members",
+  REMW: "Remove watches",
+  SESS: "Open the session",
+  SETA: "Set an ACL",
+  SETD: "Write data",
+  SETW: "Restore watches",
+  STW2: "Restore watches",
+  SYNC: "Sync with the leader",
+};
 
 /** Polls an API endpoint and renders the response with `draw`, or shows the error. */
 function Live({ name, draw }) {
@@ -16,14 +44,14 @@ export function Sessions() {
     const rows = sessions.map((item) => [
       html`<code>${item.session}</code>`,
       item.client ?? "not connected to this server",
-      `${item.timeout_ms} ms`,
-      item.ends_in_ms === null ? "only the leader knows" : `${item.ends_in_ms} ms`,
-      item.ephemerals,
-      item.last_operation ?? "",
+      duration(item.timeout_ms),
+      item.ends_in_ms === null ? "only the leader knows" : duration(item.ends_in_ms),
+      count(item.ephemerals),
+      OPERATIONS[item.last_operation] ?? "",
     ]);
     const heads = ["Session", "Client", "Timeout", "Expires in", "Ephemerals", "Last operation"];
-    return html`<p>Open sessions: ${total}</p>
-      <${Table} label="Sessions" heads=${heads} rows=${rows} />`;
+    return html`<p>Open sessions: ${count(total)}</p>
+      <${Table} label="Sessions" heads=${heads} rows=${rows} empty="No client is connected." />`;
   };
   return html`<${Live} name="sessions" draw=${draw} />`;
 }
@@ -46,16 +74,17 @@ export function Servers() {
       item.leads ? "leader" : item.role,
       item.reachable ? "yes" : "no",
       { true: "yes", false: "no" }[item.synced] ?? "",
-      item.behind ?? "",
+      item.behind === null ? "" : count(item.behind),
     ]);
     const details = {
       Server: `${info.id}, ${info.mode ?? (info.stalled ? "stalled" : "not serving")}`,
       Version: info.version,
-      Uptime: `${Math.round(info.uptime_ms / 1000)} s`,
+      Uptime: duration(info.uptime_ms),
       "Last transaction": info.zxid,
-      Znodes: `${info.znodes}, ${size(info.bytes)}`,
+      Znodes: count(info.znodes),
+      "Data size": size(info.bytes),
       "Data limit": dataLimit(info),
-      Log: size(info.log_bytes),
+      "Log on disk": size(info.log_bytes),
     };
     const snapshots = info.snapshots.map((item) => [
       html`<code>${item.name}</code>`,
@@ -70,7 +99,12 @@ export function Servers() {
         empty="This is a standalone server."
       />
       <h2>Snapshots</h2>
-      <${Table} label="Snapshots" heads=${["File", "Size"]} rows=${snapshots} />`;
+      <${Table}
+        label="Snapshots"
+        heads=${["File", "Size"]}
+        rows=${snapshots}
+        empty="No snapshot yet. The server writes one when its log has grown."
+      />`;
   };
   return html`<${Live} name="ensemble" draw=${draw} />`;
 }
@@ -81,12 +115,12 @@ const deltas = (values) =>
 
 /** Returns the mean value in each interval, given cumulative `[count, sum]` samples. */
 const average = (pairs) => {
-  const counts = deltas(pairs.map(([count]) => count));
+  const counts = deltas(pairs.map(([number]) => number));
   return deltas(pairs.map(([, sum]) => sum)).map((sum, at) => (counts[at] ? sum / counts[at] : 0));
 };
 
 /** Draws the `values` of the most recent samples, which were taken at `times`. */
-function Metric({ name, times, values, unit, isWhole }) {
+function Metric({ name, times, values, unit, isWhole, suffix = "" }) {
   const points = times.slice(-values.length).map((ms, at) => [ms, values[at]]);
   const last = Number(values.at(-1).toPrecision(3)).toLocaleString("en");
   const to = times.at(-1);
@@ -94,7 +128,7 @@ function Metric({ name, times, values, unit, isWhole }) {
   const from = Math.max(Math.min(times[0], to - 60_000), to - 3_600_000);
   return html`<${Chart}
     label=${`${name}, last hour`}
-    note=${`now ${isWhole ? values.at(-1).toLocaleString("en") : last}`}
+    note=${`now ${isWhole ? count(values.at(-1)) : last}${suffix}`}
     points=${points.filter(([ms]) => ms >= from && ms <= to)}
     ...${{ name, unit, from, to, isWhole }}
   />`;
@@ -103,21 +137,24 @@ function Metric({ name, times, values, unit, isWhole }) {
 export function Charts() {
   const draw = (info) => {
     const seconds = deltas(info.at_ms).map((ms) => Math.max(ms / 1000, 1));
-    const rate = deltas(info.received).map((count, at) => count / seconds[at]);
+    const rate = deltas(info.received).map((requests, at) => requests / seconds[at]);
     if (rate.length === 0) {
       return html`<p>The first metrics will appear within 20 seconds.</p>`;
     }
-    const metric = (name, values, unit, isWhole) =>
-      html`<${Metric} times=${info.at_ms} ...${{ name, values, unit, isWhole }} />`;
+    const metric = (name, values, axis) =>
+      html`<${Metric} times=${info.at_ms} ...${{ name, values, ...axis }} />`;
+    const milliseconds = { unit: "Milliseconds", suffix: " ms" };
+    const { unit, scale } = sizeUnit(Math.max(...info.bytes));
+    const sizes = info.bytes.map((bytes) => bytes / scale);
     return html`<div class="charts">
-      ${metric("Requests", rate, "Requests per second")}
-      ${metric("Clients", info.clients, "Connections", true)}
-      ${metric("Read latency", average(info.reads), "Milliseconds")}
-      ${metric("Write latency", average(info.writes), "Milliseconds")}
-      ${metric("Disk sync time", average(info.syncs), "Milliseconds")}
-      ${metric("Outstanding requests", info.outstanding, "Requests", true)}
-      ${metric("Znodes", info.znodes, "Znodes", true)}
-      ${metric("Data size", info.bytes, "Bytes", true)}
+      ${metric("Requests", rate, { unit: "Requests per second", suffix: " per second" })}
+      ${metric("Clients", info.clients, { unit: "Connections", isWhole: true })}
+      ${metric("Read latency", average(info.reads), milliseconds)}
+      ${metric("Write latency", average(info.writes), milliseconds)}
+      ${metric("Disk sync time", average(info.syncs), milliseconds)}
+      ${metric("Outstanding requests", info.outstanding, { unit: "Requests", isWhole: true })}
+      ${metric("Znodes", info.znodes, { unit: "Znodes", isWhole: true })}
+      ${metric("Data size", sizes, { unit, suffix: ` ${unit}` })}
     </div>`;
   };
   return html`<${Live} name="history" draw=${draw} />`;

@@ -2,7 +2,7 @@
 
 import { bytes, child, currentUser, get, link, text, useLive } from "./api.js";
 import { Editor } from "./editor.js";
-import { date, size } from "./format.js";
+import { count, date, duration, plural, size } from "./format.js";
 import { indent, jsonError } from "./json.js";
 import { html, useState } from "./preact.js";
 
@@ -14,7 +14,7 @@ const owner = ({ session, container, ttl_ms: ttl } = {}) => {
   if (session) {
     return `session ${session}`;
   }
-  return container ? "container" : ttl ? `TTL ${ttl} ms` : "";
+  return container ? "container" : ttl ? `TTL ${duration(ttl)}` : "";
 };
 
 /** Formats a hex dump with the offset, hex digits and ASCII text of 16 bytes per line. */
@@ -106,12 +106,13 @@ function Znode({ path }) {
     </label>`,
   );
   const rows = {
-    Created: `${date(stat.ctime_ms)} at zxid ${stat.czxid}`,
-    Modified: `${date(stat.mtime_ms)} at zxid ${stat.mzxid}`,
+    // The znodes with which a server starts have the time 0.
+    Created: stat.ctime_ms ? `${date(stat.ctime_ms)} at zxid ${stat.czxid}` : "with the server",
+    Modified: stat.mtime_ms ? `${date(stat.mtime_ms)} at zxid ${stat.mzxid}` : "never",
     Version: `${stat.version}; children ${stat.cversion}, ACL ${stat.aversion}`,
-    Children: `${stat.num_children}, last changed at zxid ${stat.pzxid}`,
+    Children: `${count(stat.num_children)}, last changed at zxid ${stat.pzxid}`,
     Owner: owner(value.owner ?? undefined) || "none",
-    ...(watchers !== null && { "Watched by": `${watchers} clients of this server` }),
+    ...(watchers !== null && { "Watched by": `${plural(watchers, "client")} of this server` }),
   };
   return html`<section class="card" aria-label="Znode">
     <h2>${path}</h2>
