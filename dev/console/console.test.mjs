@@ -1,6 +1,7 @@
 // End-to-end tests of the web console in Chromium. They also save screenshots of each page.
 
 import { after, before, describe } from "node:test";
+import { emptyServerTests, readmeTests } from "./first-steps.mjs";
 import { start, stop } from "./harness.mjs";
 import { incidentTests } from "./incident.mjs";
 import { jobTests } from "./jobs.mjs";
@@ -10,8 +11,10 @@ import { znodeTests } from "./znodes.mjs";
 before(start);
 after(stop);
 
-// The incident comes first, because the console opens on a queue only if it is the only one.
+describe("an empty server", emptyServerTests);
+// The incident comes next, because the console opens on a queue only if it is the only one.
 describe("an incident", incidentTests);
 describe("jobs", jobTests);
 describe("znodes and servers", znodeTests);
 describe("teams", teamTests);
+describe("the README", readmeTests);

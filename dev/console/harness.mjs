@@ -43,7 +43,7 @@ export function importTree(root, znodes) {
 }
 
 /** Resolves to the first group of `pattern` in a child's output. Rejects if the child exits. */
-const waitForOutput = (child, stream, pattern) =>
+export const waitForOutput = (child, stream, pattern) =>
   new Promise((resolve, reject) => {
     let text = "";
     stream.on("data", (data) => {

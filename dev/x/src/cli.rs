@@ -17,9 +17,11 @@ enum Command {
     Demo(tools::Args),
     /// Build and run `pinfold serve` with the given arguments
     Serve(tools::Args),
-    /// Build the package for one language, or the documentation site
-    #[command(subcommand)]
-    Build(Language),
+    /// Prepare Python, Node and C for trying Pinfold, or build one package or the documentation
+    Build {
+        #[command(subcommand)]
+        language: Option<Language>,
+    },
     Test(test::Args),
     Check(check::Args),
     /// Regenerate the C header, the bindings' generated sources and parts of the documentation
@@ -75,11 +77,17 @@ pub fn run() -> Result<()> {
     match command {
         Command::Demo(args) => tools::demo(args),
         Command::Serve(args) => tools::serve(args),
-        Command::Build(Language::Python(args)) => python::run(args),
-        Command::Build(Language::Node(args)) | Command::Node(args) => node::run(args),
-        Command::Build(Language::Capi(args)) | Command::Capi(args) => capi::run(args),
-        Command::Build(Language::Kotlin(args)) | Command::Kotlin(args) => kotlin::run(args),
-        Command::Build(Language::Docs) => docs::run(),
+        Command::Build { language } => match language {
+            None => guides::quick_start::run(),
+            Some(Language::Python(args)) => python::run(args),
+            Some(Language::Node(args)) => node::run(args),
+            Some(Language::Capi(args)) => capi::run(args),
+            Some(Language::Kotlin(args)) => kotlin::run(args),
+            Some(Language::Docs) => docs::run(),
+        },
+        Command::Node(args) => node::run(args),
+        Command::Capi(args) => capi::run(args),
+        Command::Kotlin(args) => kotlin::run(args),
         Command::Test(args) => test::run(args),
         Command::Check(args) => check::run(args),
         Command::Gen => tools::generate(false),

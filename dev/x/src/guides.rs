@@ -6,6 +6,7 @@ mod nestjs;
 pub(crate) mod observability;
 mod operations;
 mod programs;
+pub(crate) mod quick_start;
 
 use crate::build::{capi, kotlin, languages, node, python, workspace};
 use crate::step;

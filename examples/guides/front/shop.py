@@ -1,3 +1,5 @@
+from pathlib import Path
+
 import pinfold
 
 app = pinfold.App("/shop")  # servers from hosts= or PINFOLD_HOSTS
@@ -6,6 +8,11 @@ app = pinfold.App("/shop")  # servers from hosts= or PINFOLD_HOSTS
 @app.task(max_attempts=5, time_limit=60)
 def add(x: int, y: int) -> int:
     return x + y
+
+
+@app.task(max_attempts=1)
+def read_order() -> str:
+    return Path("order.txt").read_text()
 
 
 if __name__ == "__main__":
