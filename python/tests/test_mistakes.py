@@ -19,6 +19,8 @@ import pinfold
         (lambda app: app.task(len, alias=["size"]), "aliases"),
         (lambda app: app.remote("a").options(timeLimit=2), "time_limit"),
         (lambda app: app.task(len).schedule(evry=60), "every"),
+        (lambda app: app.add_schedule("a", "b", corn="@daily"), "cron"),
+        (lambda app: app.worker(concurency=2), "concurrency"),
         (lambda app: pinfold.App("/a", host="a"), "hosts"),
         (lambda app: pinfold.App("/a", task_defaults={"timeout": 1}), "time_limit"),
         (lambda app: pinfold.Client("127.0.0.1:1", session_timeout=1), "session_timeout_ms"),

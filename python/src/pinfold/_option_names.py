@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 import difflib
-from collections.abc import Collection
+import functools
+import inspect
+from collections.abc import Callable, Collection
+from typing import Any, TypeVar, cast
+
+_Method = TypeVar("_Method", bound=Callable[..., Any])
 
 _SYNONYMS = {
     "autoretry_for": "retry_on",
@@ -23,6 +28,21 @@ def unknown_option(subject: str, name: str, valid: Collection[str]) -> TypeError
     if nearest := _nearest(str(name).lower(), valid):
         message += f". Did you mean {nearest!r}?"
     return TypeError(message)
+
+
+def checks_option_names(method: _Method) -> _Method:
+    """Makes a method raise :func:`unknown_option` for a keyword that is not in its signature."""
+    names = [name for name in inspect.signature(method).parameters if name != "self"]
+
+    @functools.wraps(method)
+    def checked(self: object, *arguments: Any, **keywords: Any) -> Any:
+        for name in keywords:
+            if name not in names:
+                subject = type(self).__name__ if method.__name__ == "__init__" else method.__name__
+                raise unknown_option(subject, name, names)
+        return method(self, *arguments, **keywords)
+
+    return cast(_Method, checked)
 
 
 def _nearest(name: str, valid: Collection[str]) -> str | None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 from .. import _conversion as to
 from .._client.duration import Duration
 from .._client.table import ClientOptions
+from .._option_names import checks_option_names
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
 from .attempt import RunningTask
 from .connection import Connection
@@ -283,6 +284,7 @@ class App(Scheduling):
             return self._test_queue.job(id, signature)
         return Job(self._connection, self.root, id, signature)
 
+    @checks_option_names
     def work(self, concurrency: int = CONCURRENCY, grace: float = SHUTDOWN_GRACE_SECONDS) -> None:
         """Runs the tasks in this process until SIGTERM or SIGINT arrives.
 
@@ -295,6 +297,7 @@ class App(Scheduling):
         refuse_during_import("app.work()")
         self.worker(concurrency)._run(grace)
 
+    @checks_option_names
     def worker(self, concurrency: int = CONCURRENCY) -> LocalWorker:
         """Returns a worker that runs the tasks in the background, in a ``with`` block.
 

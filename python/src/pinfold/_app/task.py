@@ -14,6 +14,7 @@ from weakref import WeakValueDictionary
 
 from .._client.duration import Duration
 from .._native import Op, Template, check_metadata
+from .._option_names import checks_option_names
 from .._vocabulary import MissedTimes
 from .attribution import find_record
 from .connection import Call, complete, within
@@ -332,6 +333,7 @@ class DefinedTask(RemoteTask[P, R]):
         """Pickles the task by name, like a function, so that ``multiprocessing`` can call it."""
         return getattr(self._function, "__qualname__", self.name)
 
+    @checks_option_names
     def schedule(
         self,
         name: str | None = None,

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import functools
 import inspect
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import TypeVar
 
-from .._option_names import unknown_option
+from .._option_names import checks_option_names
 
 _Init = TypeVar("_Init", bound=Callable[..., None])
 
@@ -21,17 +20,10 @@ def documented(options: Mapping[str, str]) -> Callable[[_Init], _Init]:
     """
 
     def decorate(init: _Init) -> _Init:
-        names = [name for name in inspect.signature(init).parameters if name != "self"]
-
-        @functools.wraps(init)
-        def checked(self: Any, *arguments: Any, **keywords: Any) -> None:
-            unknown = next((name for name in keywords if name not in names), None)
-            if unknown is not None:
-                raise unknown_option(type(self).__name__, unknown, names)
-            init(self, *arguments, **keywords)
-
+        checked = checks_option_names(init)
+        names = inspect.signature(init).parameters
         param_docs = [f":param {name}: {options[name]}" for name in names if name in options]
         checked.__doc__ = "\n".join([inspect.cleandoc(init.__doc__ or ""), "", *param_docs])
-        return checked  # type: ignore[return-value]
+        return checked
 
     return decorate
