@@ -59,11 +59,11 @@ export function Sessions() {
 /** Describes how much of `pinfold.dataBytes` is in use. */
 function dataLimit({ data_bytes: used, data_bytes_limit: limit }) {
   if (limit === null) {
-    return `${size(used)}, no limit`;
+    return `none; ${size(used)} in use, including overhead`;
   }
   const percent = Math.floor((100 * used) / limit);
   const warning = percent >= 75 ? ". At the limit, writes that add data are refused." : "";
-  return `${size(used)} of ${size(limit)} (${percent}%)${warning}`;
+  return `${size(used)} of ${size(limit)} (${percent}%) in use, including overhead${warning}`;
 }
 
 export function Servers() {
