@@ -19,7 +19,10 @@ pub(super) async fn warn_if_missing<T>(
     let schedules = client.exists(&format!("{parent}/schedules"));
     let check = async {
         if let (Ok(None), Ok(None)) = (assignments.await, schedules.await) {
-            tracing::warn!("the queue {root} does not exist; check the root and --hosts");
+            tracing::warn!(
+                target: "pinfold_cli",
+                "the queue {root} does not exist; check the root and --hosts"
+            );
         }
     };
     // During an outage, `work` can fail while the reads still wait for a connection.

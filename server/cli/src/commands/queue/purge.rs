@@ -1,7 +1,5 @@
 //! `pinfold queue purge`, which deletes jobs in bulk.
 
-use std::time::Duration;
-
 use clap::Args;
 use pinfold_recipes::inspect::{JobReader, JobState};
 use pinfold_recipes::{PurgeOptions, TaskQueue, TaskState};
@@ -11,8 +9,8 @@ use super::{QueueSession, print, with_client};
 use crate::commands::Failure;
 use crate::output::Progress;
 
-/// The longest time for which counting the jobs that are not due may delay a purge.
-const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The largest backlog that is read a second time to count the jobs that are not due.
+const MAX_COUNTED_JOBS: u64 = 1_000;
 
 /// A value of `--state`: a kind of record, or a part of one that an App distinguishes.
 #[derive(Clone, Copy, Debug)]
@@ -96,30 +94,41 @@ async fn warn_of_jobs_not_due(queue: &TaskQueue, filters: &Filters, named: &[Job
     if implied.is_empty() {
         return;
     }
-    let counting = async {
-        let selection = filters.select(queue, implied).await?;
-        JobReader::open(queue).await?.counts_by_function(&selection).await
-    };
-    let included = match tokio::time::timeout(COUNT_TIMEOUT, counting).await {
-        Ok(Ok(by_task)) if by_task.is_empty() => return,
-        Ok(Ok(by_task)) => {
-            let mut parts = Vec::new();
-            for (state, name) in JobState::all() {
-                let count: u64 = by_task.values().filter_map(|counts| counts.get(&state)).sum();
-                match count {
-                    0 => {}
-                    1 => parts.push(format!("1 {name} job")),
-                    _ => parts.push(format!("{count} {name} jobs")),
-                }
-            }
-            parts.join(" and ")
-        }
-        // A purge must not fail or stall for the sake of its warning.
-        Ok(Err(_)) | Err(_) => "any delayed and blocked jobs".to_owned(),
+    let included = match describe_jobs(queue, filters, implied).await {
+        Some(counts) if counts.is_empty() => return,
+        Some(counts) => counts.join(" and "),
+        None => "any delayed and blocked jobs".to_owned(),
     };
     crate::print_error(format_args!(
         "warning: --state waiting includes {included}; --state due leaves such jobs out"
     ));
+}
+
+/// Returns a text such as `2 delayed jobs` for each of `states` that has selected jobs.
+///
+/// Returns `None` if the backlog is large or cannot be read, because a purge must not stall or fail
+/// for the sake of its warning.
+async fn describe_jobs(
+    queue: &TaskQueue,
+    filters: &Filters,
+    states: Vec<JobState>,
+) -> Option<Vec<String>> {
+    if queue.counts().await.ok()?.waiting > MAX_COUNTED_JOBS {
+        return None;
+    }
+    let selection = filters.select_for_deletion(queue, states).await.ok()?;
+    let reader = JobReader::open(queue).await.ok()?;
+    let by_task = reader.counts_by_function(&selection).await.ok()?;
+    let mut texts = Vec::new();
+    for (state, name) in JobState::all() {
+        let count: u64 = by_task.values().filter_map(|counts| counts.get(&state)).sum();
+        match count {
+            0 => {}
+            1 => texts.push(format!("1 {name} job")),
+            _ => texts.push(format!("{count} {name} jobs")),
+        }
+    }
+    Some(texts)
 }
 
 fn parse_state(name: &str) -> Result<State, String> {
