@@ -734,6 +734,12 @@ typedef void (*pinfold_watch_fn)(void *user_data, const pinfold_watch_event_t *e
  * `user_data` is destroyed after a one-shot watch fires, when the watch is removed, or when the
  * client is closed. A watch that is removed by path first receives a `PINFOLD_EVENT_*_REMOVED`
  * event.
+ *
+ * A read replaces the one-shot watch that has the same `callback` and `user_data`, path and kind
+ * (data or children), so a change causes one call. Only the newest watch ID stays valid. `destroy`
+ * still runs once for each read: for the replaced watch, it runs when the new read completes, on
+ * the calling thread of a blocking form. Shared `user_data` therefore needs a reference count, or
+ * no `destroy`.
  */
 typedef struct pinfold_watcher_t {
     /** The function to call for each event. Must not be NULL. */
@@ -1233,7 +1239,9 @@ typedef struct pinfold_election_options_t {
     int32_t layout;
     /**
      * Nonzero if SIGTERM and SIGINT act like `pinfold_election_stop`. This works on any thread.
-     * The signals get their previous actions back when the run ends.
+     * The signals get their previous actions back one second after the first, when the run ends,
+     * and in a forked child. After resigning, the run passes the first signal on to the
+     * application's own handler, if there is one.
      */
     int32_t stop_on_signals;
     /** Nonzero if the candidate has a `priority`. Either all candidates or none must have one. */
@@ -1263,6 +1271,8 @@ typedef struct pinfold_watch_options_t {
     pinfold_destroy_fn destroy;
     /** The time limit for the first read, in milliseconds. 0 or a negative value means no limit. */
     int64_t timeout_ms;
+    /** Nonzero if the call returns only after the first callback has returned. */
+    int32_t wait;
 } pinfold_watch_options_t;
 
 #ifdef __cplusplus
@@ -1801,8 +1811,9 @@ pinfold_status_t pinfold_client_poll(pinfold_client_t *client, size_t max, size_
  * `lead` must check `pinfold_client_holds` before each step of work, and return once that is 0.
  * What follows depends on why it returns:
  *
- * - The term was lost, or `lead` returns the status of a lost connection: the process campaigns
- *   again. A write that failed in this way is not repeated, and may have been applied.
+ * - The term was lost, or `lead` returns the status of a lost connection or of a request that
+ *   has timed out: the process logs the reason and campaigns again. A write that failed in this
+ *   way is not repeated, and may have been applied.
  * - The run was stopped: the process resigns, and this call returns `PINFOLD_OK`.
  * - The process still leads: it resigns, and this call returns the status of `lead`.
  *
@@ -1829,6 +1840,12 @@ pinfold_status_t pinfold_election_run(pinfold_client_t *client,
 pinfold_status_t pinfold_election_stop(pinfold_client_t *client, const char *path);
 
 /**
+ * Returns 1 while this client holds a term of the election at `path`, and 0 otherwise. Like
+ * `pinfold_client_holds`, it contacts no server, so a probe or a request handler can call it.
+ */
+int32_t pinfold_election_is_leader(const pinfold_client_t *client, const char *path);
+
+/**
  * Blocks until `term` is lost or its run is stopped, and returns 1. Returns 0 if `timeout_ms`
  * elapses first. A negative timeout means no limit. Use this instead of a sleep between steps.
  */
@@ -1846,7 +1863,8 @@ int32_t pinfold_term_wait_lost(const pinfold_term_t *term, int64_t timeout_ms);
  * - `watch`: Receives the handle before the first callback, or 0 after a failure. May be NULL.
  *
  * Errors: `PINFOLD_ERR_NO_AUTH` if the ACL denies the read. `PINFOLD_ERR_INVALID_ARGUMENT` if
- * `path` is invalid or `callback` is NULL. `options.on_error` receives any later error.
+ * `path` is invalid or `callback` is NULL. `PINFOLD_ERR_WOULD_DEADLOCK` if `options.wait` is set
+ * in poll mode or in a callback of `client`. `options.on_error` receives any later error.
  */
 pinfold_status_t pinfold_watch_data(pinfold_client_t *client,
                                     const char *path,
@@ -4026,7 +4044,7 @@ pinfold_status_t pinfold_hold_write_async(pinfold_client_t *client,
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
  *
- * Errors: `PINFOLD_ERR_INVALID_HANDLE`.
+ * Errors: `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_INVALID_HANDLE`.
  */
 pinfold_status_t pinfold_hold_release(pinfold_client_t *client,
                                       uint64_t recipe,

@@ -38,7 +38,7 @@ import {
   type WatchMode,
   type WatchType,
 } from "./vocabulary";
-import { OneShot, Watch, type WatchListener } from "./watch";
+import { OneShot, Watch, type WatchListener, watcherId } from "./watch";
 
 /** Until the next look for a failure that is due. */
 const SOON_MS = 10;
@@ -407,7 +407,7 @@ export class Client extends EventEmitter<ClientEvents> {
     return this.inbox.call(
       (to) => {
         argument.listener("watch", watch);
-        return to[verb](argument.text("path", path), watch !== undefined);
+        return to[verb](argument.text("path", path), watch && watcherId(watch));
       },
       decode,
       watch && new OneShot(watch),

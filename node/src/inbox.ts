@@ -359,6 +359,11 @@ export class Inbox {
     this.#watches.delete(watch);
   }
 
+  /** Forgets the one-shot watches that a later one with the same listener has replaced. */
+  #forgetReplaced(): void {
+    for (const watch of this.#native.takeReplacedWatches()) this.forget(watch);
+  }
+
   /** Gives out what is there; `taken` items have been given out in this turn. */
   #drain(taken = 0): void {
     while (taken < TURN) {
@@ -429,7 +434,10 @@ export class Inbox {
     const pending = this.#take(ticket);
     if (!pending) return;
     // What is told to a watch from now on is another change.
-    if (pending.arms) this.#told.end();
+    if (pending.arms) {
+      this.#told.end();
+      this.#forgetReplaced();
+    }
     try {
       pending.resolve(pending.decode(value, ticket));
     } catch (error) {
@@ -476,6 +484,7 @@ export class Inbox {
     if (!sink) return;
     const kind = EVENT_KIND_NAMES[item[2] as number] as WatchEvent["kind"];
     const event = jsonable({ kind, path: item[3] as string, zxid: item[4] as bigint });
+    if (kind === "deleted") this.#forgetReplaced();
     const removed = REMOVALS.has(kind);
     if (sink.once || removed) this.#watches.delete(watch);
     if (this.#told.isNews(event, watch, sink.event)) {

@@ -117,10 +117,10 @@ export interface NativeClient {
     ttlMs: number,
   ): Submitted;
   delete(path: string, version: number): Submitted;
-  exists(path: string, watch: boolean): Submitted;
-  get(path: string, watch: boolean): Submitted;
+  exists(path: string, watcher: number | undefined): Submitted;
+  get(path: string, watcher: number | undefined): Submitted;
   set(path: string, data: Buffer | null, version: number): Submitted;
-  getChildren(path: string, watch: boolean): Submitted;
+  getChildren(path: string, watcher: number | undefined): Submitted;
   getAcl(path: string): Submitted;
   setAcl(path: string, acl: NativeAcl[], version: number): Submitted;
   sync(path: string): Submitted;
@@ -143,6 +143,8 @@ export interface NativeClient {
   holds(recipe: number): boolean;
   /** The same of a task that a worker was given. */
   holdsTask(worker: number, task: string, token: bigint): boolean;
+  /** Returns the watches that an equal watcher has replaced since the last call. */
+  takeReplacedWatches(): number[];
   /** Returns whether an error of a term's work only ends that term, and not the candidacy. */
   endsTerm(term: number, code: number, path: string | null): boolean;
   /** Returns the details of an assigned task as JSON, if its handler may be called now. */

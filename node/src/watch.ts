@@ -22,6 +22,16 @@ export class OneShot implements WatchSink {
   end(): void {}
 }
 
+const watcherIds = new WeakMap<WatchListener, number>();
+let lastWatcherId = 0;
+
+/** @internal Returns the number by which the native client recognizes a repeated listener. */
+export function watcherId(listener: WatchListener): number {
+  const id = watcherIds.get(listener) ?? ++lastWatcherId;
+  watcherIds.set(listener, id);
+  return id;
+}
+
 /**
  * A lasting watch of `addWatch`: events until it is closed.
  *

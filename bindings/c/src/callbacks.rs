@@ -11,7 +11,7 @@ use crate::kinds::{
     pinfold_watcher_t,
 };
 use crate::latch::{Latch, Opener};
-use pinfold_glue::{AttemptDetails, Error, RecipeEvent, Value, WatchEvent};
+use pinfold_glue::{AttemptDetails, Error, ForkWarning, RecipeEvent, Value, WatchEvent, WatcherId};
 use rustc_hash::FxHashMap;
 use std::ffi::c_void;
 use std::ptr::{null, without_provenance};
@@ -78,6 +78,7 @@ pub(crate) struct Listener {
     user_data: UserData,
     /// Whether the recipe is a worker, which receives its tasks through this callback.
     is_worker: bool,
+    _fork_warning: Option<ForkWarning>,
 }
 
 #[derive(Clone, Copy)]
@@ -103,6 +104,7 @@ impl Listener {
             callback: RecipeCallback::States(callback, on_error),
             user_data,
             is_worker: false,
+            _fork_warning: Some(ForkWarning::arm()),
         }
     }
 
@@ -251,8 +253,16 @@ impl Armed {
         raw.map_or(Armed::Nothing, |raw| {
             let user_data = UserData::new(raw.user_data, raw.destroy);
             let callback = RecipeCallback::Events(raw.callback);
-            Armed::Recipe(Listener { callback, user_data, is_worker })
+            Armed::Recipe(Listener { callback, user_data, is_worker, _fork_warning: None })
         })
+    }
+
+    /// Returns the identity of a one-shot watcher, which is its callback and its `user_data`.
+    pub(crate) fn watcher_id(&self) -> Option<WatcherId> {
+        let Armed::Watch(watcher @ Watcher { is_one_shot: true, .. }) = self else { return None };
+        let callback = (watcher.callback? as Word).addr() as WatcherId;
+        let user_data = watcher.user_data.pointer().addr() as WatcherId;
+        Some((callback << usize::BITS) | user_data)
     }
 
     pub(crate) fn removed(&self) -> Option<Removed> {
@@ -311,15 +321,21 @@ pub(crate) struct Tables {
     /// The pending requests to remove a watch. The key is the request's ticket, and the value is
     /// the ID of the watch.
     removals: FxHashMap<u64, u64>,
-    /// The pending requests for the next state of a watch. The key is the request's ticket, and the
-    /// value is the handle of the watch.
-    pub(crate) state_requests: FxHashMap<u64, u64>,
+    /// The pending requests for the next state of a watch. The key is the request's ticket.
+    pub(crate) state_requests: FxHashMap<u64, StateRequest>,
     /// The ID of the watch or recipe whose callback is running.
     running: Option<u64>,
     /// The threads that wait for the end of a callback, with its ID, or for a completion, with its
     /// ticket. The field comes last, so that dropping the tables wakes them after the destroy
     /// functions have run.
     waiters: Vec<(u64, Opener)>,
+}
+
+/// A pending request for the next state of a watch.
+pub(crate) struct StateRequest {
+    pub(crate) watch: u64,
+    /// Wakes the thread that waits for this state's callback when the request is dropped.
+    pub(crate) _waiter: Option<Opener>,
 }
 
 /// Callbacks that have been removed from the tables.
@@ -371,6 +387,12 @@ impl Tables {
         }
         self.wake_waiters(ticket);
         retired
+    }
+
+    /// Removes the watchers with these IDs.
+    pub(crate) fn remove_watchers(&mut self, watches: &[u64]) -> Retired {
+        let watchers = watches.iter().filter_map(|watch| self.watchers.remove(watch)).collect();
+        Retired { watchers, ..Retired::default() }
     }
 
     /// Returns a latch that opens when the callback or the operation `id` has ended.

@@ -8,13 +8,14 @@
 //! into the library, and can even close or free its own client.
 
 use crate::argconv::{CText, SizeLimit};
-use crate::callbacks::{Armed, Completion, Removed, StateListener, Tables};
+use crate::callbacks::{Armed, Completion, Removed, StateListener, StateRequest, Tables};
 use crate::exceptions;
 use crate::failure::{
     CLOSED, CONNECTION_LOSS, Failure, INVALID_ARGUMENT, INVALID_STATE, TIMEOUT, WOULD_DEADLOCK,
     catch_panic, guard, guard_or, set_last_error,
 };
 use crate::kinds::{pinfold_client_t, pinfold_reply_t, pinfold_status_t};
+use crate::latch::Opener;
 use crate::registry::{self, HandleType};
 use crate::reply::{Reply, store_reply, with_reply_handle};
 use crate::thread_state::thread_state;
@@ -182,7 +183,17 @@ impl Client {
     /// without invoking it.
     fn complete(&self, ticket: u64, error: Option<i32>) -> Option<Completion> {
         let mut retired = lock(&self.tables).complete(ticket, error);
+        self.destroy_replaced_watchers(ticket);
         retired.completion.take()
+    }
+
+    /// Destroys the `user_data` of the equal watchers that the watch `successor` has replaced.
+    fn destroy_replaced_watchers(&self, successor: u64) {
+        let replaced = self.glue.take_replaced_watches(Some(successor));
+        if !replaced.is_empty() {
+            let retired = lock(&self.tables).remove_watchers(&replaced);
+            drop(retired);
+        }
     }
 
     /// Submits the registered operation `ticket`, and blocks until it completes.
@@ -236,13 +247,21 @@ impl Client {
         }
     }
 
-    /// Requests the next state of a watch of data or children.
-    pub(crate) fn request_state(&self, watch: u64) {
+    /// Requests the next state of a watch of data or children. `waiter` is dropped once the
+    /// callback has returned, or the watch has ended.
+    pub(crate) fn request_state(&self, watch: u64, waiter: Option<Opener>) {
         let ticket = self.glue.reserve();
-        lock(&self.tables).state_requests.insert(ticket, watch);
-        // This fails only if the client is closing, which ends the watch and clears the tables.
+        lock(&self.tables).state_requests.insert(ticket, StateRequest { watch, _waiter: waiter });
         let op = Op::recipe("cache_next_state", vec![watch.into()]);
-        let _ = op.and_then(|op| self.glue.submit_as(ticket, op));
+        // This fails only if the client is closing, which ends the watch.
+        if op.and_then(|op| self.glue.submit_as(ticket, op)).is_err() {
+            lock(&self.tables).state_requests.remove(&ticket);
+        }
+    }
+
+    /// Returns `true` if callbacks keep running while the calling thread blocks.
+    pub(crate) fn can_await_callbacks(&self) -> bool {
+        !self.is_polled && !self.is_in_callback()
     }
 
     /// Passes a state to the callback of `watch`, unless the watch has been closed in the meantime.
@@ -251,7 +270,7 @@ impl Client {
         let listener = listener.filter(|_| self.glue.holds(watch));
         let result = listener.map_or(Ok(()), |listener| listener.call_with_state(state));
         lock(&self.tables).end_callback(self.is_polled);
-        self.request_state(watch);
+        self.request_state(watch, None);
         result
     }
 
@@ -353,10 +372,10 @@ impl Client {
     fn deliver_item(&self, item: Item) -> Result<(), Failure> {
         match item {
             Item::Reply { ticket, result } => {
-                let watch = lock(&self.tables).state_requests.remove(&ticket);
-                if let Some(watch) = watch {
+                let request = lock(&self.tables).state_requests.remove(&ticket);
+                if let Some(request) = request {
                     // After an error, the watch's last event reports the cause.
-                    return result.map_or(Ok(()), |state| self.deliver_state(watch, state));
+                    return result.map_or(Ok(()), |state| self.deliver_state(request.watch, state));
                 }
                 let completion = self.complete(ticket, result.as_ref().err().map(|it| it.code));
                 let Some(completion) = completion.filter(Completion::has_callback) else {
@@ -367,7 +386,9 @@ impl Client {
             }
             Item::Watch { watch, event } => {
                 let watcher = lock(&self.tables).watcher(watch, event.kind.is_removal());
-                watcher.map_or(Ok(()), |watcher| watcher.call(watch, &event))
+                let result = watcher.as_ref().map_or(Ok(()), |watcher| watcher.call(watch, &event));
+                self.destroy_replaced_watchers(watch);
+                result
             }
             Item::Recipe { recipe, event } => {
                 let is_last = event.kind == RecipeEventKind::Ended;
@@ -503,6 +524,7 @@ pub(crate) fn submit<T: Into<Op>>(
     guard(|| {
         let client = registry::get::<Client>(client)?;
         let op = op(client.glue.max_request_bytes())?.into().with_late_as_error();
+        let op = op.with_watcher(armed.watcher_id());
         let ticket = client.register(Some(completion), armed)?;
         // Requests from callbacks are batched until `deliver` or `flush_batches` flushes them.
         let submitted = match client.is_in_callback() {
@@ -535,6 +557,7 @@ pub(crate) fn call<T: Into<Op>>(
     let result = catch_panic(|| {
         let client = registry::get::<Client>(client)?;
         let op = op(client.glue.max_request_bytes())?.into().with_late_as_error();
+        let op = op.with_watcher(armed.watcher_id());
         let removal = armed.removed().map(|removed| (removed, Instant::now()));
         ticket = client.register(None, armed)?;
         let timeout = timeout(timeout_ms);
@@ -686,6 +709,9 @@ pub extern "C" fn pinfold_client_holds_task(
 }
 
 /// Evaluates `predicate` on a client and returns 1 or 0. Returns 0 if the handle is invalid.
-fn query_client(client: *const pinfold_client_t, predicate: impl FnOnce(&Client) -> bool) -> i32 {
+pub(crate) fn query_client(
+    client: *const pinfold_client_t,
+    predicate: impl FnOnce(&Client) -> bool,
+) -> i32 {
     guard_or(0, || Ok(predicate(&*registry::get::<Client>(client)?).into()))
 }

@@ -1,7 +1,7 @@
 //! Functions that run a leader's work on the calling thread, in one term after another.
 
 use crate::argconv::{CElectionOptions, CText, SizeLimit};
-use crate::dispatch::{Client, flush_batches, lock, timeout};
+use crate::dispatch::{Client, flush_batches, lock, query_client, timeout};
 use crate::exceptions;
 use crate::failure::{
     Failure, OK, TIMEOUT, WOULD_DEADLOCK, c_string, guard, guard_or, take_last_error,
@@ -10,19 +10,61 @@ use crate::kinds::{pinfold_client_t, pinfold_lead_fn, pinfold_status_t, pinfold_
 use crate::registry;
 use pinfold_glue::{self as glue, Field, Op, StopSignals, Value};
 use std::ffi::c_void;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
+
+/// How long further signals count as the first. A parent process may forward a signal that the
+/// whole process group has received.
+const SIGNAL_WINDOW: Duration = Duration::from_secs(1);
+
+/// The number of runs with `stop_on_signals`.
+static SIGNAL_RUNS: AtomicUsize = AtomicUsize::new(0);
+
+/// The signals of a run with `stop_on_signals`.
+struct Signals {
+    catcher: Mutex<Option<StopSignals>>,
+    first_seen_at: OnceLock<Instant>,
+}
+
+impl Signals {
+    fn catch() -> Signals {
+        SIGNAL_RUNS.fetch_add(1, Ordering::AcqRel);
+        Signals { catcher: Mutex::new(Some(StopSignals::catch())), first_seen_at: OnceLock::new() }
+    }
+
+    /// Returns `true` if a signal has arrived. After the window, this restores the previous
+    /// actions, so that another signal can end work that is stuck.
+    fn poll(&self) -> bool {
+        let mut catcher = lock(&self.catcher);
+        if catcher.as_ref().is_some_and(StopSignals::has_arrived)
+            && self.first_seen_at.get_or_init(Instant::now).elapsed() >= SIGNAL_WINDOW
+        {
+            *catcher = None;
+        }
+        self.first_seen_at.get().is_some()
+    }
+
+    /// Restores the previous actions. The application's handler may end the process, so it gets the
+    /// signal only when the last run has resigned.
+    fn finish(&self) {
+        *lock(&self.catcher) = None;
+        if SIGNAL_RUNS.fetch_sub(1, Ordering::AcqRel) == 1 {
+            StopSignals::forward_first();
+        }
+    }
+}
 
 /// The reasons for which a run stops.
 struct Stop {
     is_requested: Arc<AtomicBool>,
-    signals: Option<StopSignals>,
+    signals: Option<Arc<Signals>>,
 }
 
 impl Stop {
     fn is_due(&self) -> bool {
-        self.is_requested.load(Ordering::Relaxed)
-            || self.signals.iter().any(StopSignals::has_arrived)
+        self.signals.as_deref().is_some_and(Signals::poll)
+            || self.is_requested.load(Ordering::Relaxed)
     }
 }
 
@@ -32,8 +74,9 @@ impl Stop {
 /// `lead` must check `pinfold_client_holds` before each step of work, and return once that is 0.
 /// What follows depends on why it returns:
 ///
-/// - The term was lost, or `lead` returns the status of a lost connection: the process campaigns
-///   again. A write that failed in this way is not repeated, and may have been applied.
+/// - The term was lost, or `lead` returns the status of a lost connection or of a request that
+///   has timed out: the process logs the reason and campaigns again. A write that failed in this
+///   way is not repeated, and may have been applied.
 /// - The run was stopped: the process resigns, and this call returns `PINFOLD_OK`.
 /// - The process still leads: it resigns, and this call returns the status of `lead`.
 ///
@@ -65,18 +108,18 @@ pub extern "C" fn pinfold_election_run(
             return Err(Failure::new(WOULD_DEADLOCK, text));
         }
         flush_batches();
-        let signals = (options.stop_on_signals != 0).then(StopSignals::catch);
         let (terms, layout) = (glue.reserve(), i64::from(options.layout));
         let arguments = vec![path.as_str().into(), data.into(), layout.into(), priority.into()];
         glue.call_as(terms, Op::recipe("election_run", arguments)?, None)?;
 
+        let signals = (options.stop_on_signals != 0).then(|| Arc::new(Signals::catch()));
         let is_requested = lock(&client.election_stops).entry(path.clone()).or_default().clone();
-        let stop = Arc::new(Stop { is_requested, signals });
+        let stop = Arc::new(Stop { is_requested, signals: signals.clone() });
         let watched = Arc::downgrade(&stop);
         glue.stop_election_when(terms, move || watched.upgrade().is_some_and(|it| it.is_due()));
         let outcome = lead_terms(glue, handle, terms, &stop, |term| lead(user_data, term));
         // This fails only if the client is closed, which also resigns.
-        let _ = glue.call(op("election_end_terms", terms)?, None);
+        let _ = op("election_end_terms", terms).and_then(|end| glue.call(end, None));
 
         let mut stops = lock(&client.election_stops);
         let is_last_run = Arc::strong_count(&stop.is_requested) == 2;
@@ -84,6 +127,10 @@ pub extern "C" fn pinfold_election_run(
             stops.remove(&path);
         }
         drop(stop);
+        drop(stops);
+        if let Some(signals) = signals {
+            signals.finish();
+        }
         outcome
     })
 }
@@ -148,6 +195,14 @@ pub extern "C" fn pinfold_election_stop(
         lock(&client.election_stops).entry(path).or_default().store(true, Ordering::Relaxed);
         Ok(())
     })
+}
+
+/// Returns 1 while this client holds a term of the election at `path`, and 0 otherwise. Like
+/// `pinfold_client_holds`, it contacts no server, so a probe or a request handler can call it.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_election_is_leader(client: *const pinfold_client_t, path: CText) -> i32 {
+    let Ok(path) = path.required("path") else { return 0 };
+    query_client(client, |client| client.glue.is_leader(&path))
 }
 
 /// Blocks until `term` is lost or its run is stopped, and returns 1. Returns 0 if `timeout_ms`

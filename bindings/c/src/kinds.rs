@@ -116,6 +116,12 @@ pub type pinfold_log_fn = Option<
 /// `user_data` is destroyed after a one-shot watch fires, when the watch is removed, or when the
 /// client is closed. A watch that is removed by path first receives a `PINFOLD_EVENT_*_REMOVED`
 /// event.
+///
+/// A read replaces the one-shot watch that has the same `callback` and `user_data`, path and kind
+/// (data or children), so a change causes one call. Only the newest watch ID stays valid. `destroy`
+/// still runs once for each read: for the replaced watch, it runs when the new read completes, on
+/// the calling thread of a blocking form. Shared `user_data` therefore needs a reference count, or
+/// no `destroy`.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct pinfold_watcher_t {
@@ -415,7 +421,9 @@ pub struct pinfold_election_options_t {
     /// The naming scheme for the candidates' znodes, as a `PINFOLD_ELECTION_LAYOUT_*` value.
     pub layout: i32,
     /// Nonzero if SIGTERM and SIGINT act like `pinfold_election_stop`. This works on any thread.
-    /// The signals get their previous actions back when the run ends.
+    /// The signals get their previous actions back one second after the first, when the run ends,
+    /// and in a forked child. After resigning, the run passes the first signal on to the
+    /// application's own handler, if there is one.
     pub stop_on_signals: i32,
     /// Nonzero if the candidate has a `priority`. Either all candidates or none must have one.
     pub has_priority: i32,
@@ -457,6 +465,8 @@ pub struct pinfold_watch_options_t {
     pub destroy: pinfold_destroy_fn,
     /// The time limit for the first read, in milliseconds. 0 or a negative value means no limit.
     pub timeout_ms: i64,
+    /// Nonzero if the call returns only after the first callback has returned.
+    pub wait: i32,
 }
 
 #[cfg(test)]

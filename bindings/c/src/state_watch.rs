@@ -3,12 +3,14 @@
 use crate::argconv::{CText, CWatchOptions, UserData};
 use crate::callbacks::{Armed, Listener, StateCallback};
 use crate::dispatch::{Client, call, timeout};
-use crate::failure::{Failure, guard};
+use crate::failure::{Failure, WOULD_DEADLOCK, guard};
 use crate::kinds::{pinfold_children_fn, pinfold_client_t, pinfold_data_fn, pinfold_status_t};
+use crate::latch::Latch;
 use crate::registry;
 use pinfold_glue::Op;
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
+use std::time::Duration;
 
 /// Calls `callback` with the data of the znode at `path`, and again after every change. The znode
 /// does not need to exist. This function blocks until it has been read for the first time.
@@ -21,7 +23,8 @@ use std::mem::MaybeUninit;
 /// - `watch`: Receives the handle before the first callback, or 0 after a failure. May be NULL.
 ///
 /// Errors: `PINFOLD_ERR_NO_AUTH` if the ACL denies the read. `PINFOLD_ERR_INVALID_ARGUMENT` if
-/// `path` is invalid or `callback` is NULL. `options.on_error` receives any later error.
+/// `path` is invalid or `callback` is NULL. `PINFOLD_ERR_WOULD_DEADLOCK` if `options.wait` is set
+/// in poll mode or in a callback of `client`. `options.on_error` receives any later error.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_watch_data(
     client: *mut pinfold_client_t,
@@ -63,6 +66,11 @@ fn start(
         StateCallback::Children(_) => "cache_watch_children",
     };
     let client = registry::get::<Client>(client)?;
+    if options.wait != 0 && !client.can_await_callbacks() {
+        let text = "cannot wait for the first callback in poll mode, or in a callback of the same \
+                    client; leave options.wait at 0";
+        return Err(Failure::new(WOULD_DEADLOCK, text));
+    }
     let op = Op::recipe(name, vec![path.required("path")?.into()])?;
     let listener = Listener::of_states(callback, options.on_error, user_data);
     let watch = client.register(None, Armed::Recipe(listener))?;
@@ -70,7 +78,11 @@ fn start(
     if let Some(target) = target {
         *target = watch;
     }
-    client.request_state(watch);
+    let (first_call, opener) = Latch::new();
+    client.request_state(watch, Some(opener));
+    if options.wait != 0 {
+        first_call.wait(Duration::MAX);
+    }
     Ok(())
 }
 

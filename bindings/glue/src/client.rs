@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use pinfold_client as core;
 use pinfold_client::SessionState;
+use pinfold_client::internal::{ReplacedWatches, Watcher, submit_with_watcher};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -44,6 +45,7 @@ struct Inner {
     runtime: Handle,
     owner: Owner,
     next_ticket: AtomicU64,
+    replaced_watches: Arc<ReplacedWatches>,
     /// Set by the first call to `close`, so that shutdown starts only once.
     closing: AtomicBool,
     /// Becomes `true` once the session task has pushed its last completion to the inbox.
@@ -87,6 +89,7 @@ impl Client {
             runtime,
             owner: Owner::this_process(),
             next_ticket: AtomicU64::new(1),
+            replaced_watches: Arc::default(),
             closing: AtomicBool::new(false),
             ended,
             host_silence,
@@ -121,7 +124,7 @@ impl Client {
     ///
     /// Fails for the same reasons as [`Client::submit`].
     pub fn submit_as(&self, ticket: Ticket, op: Op) -> Result<(), Error> {
-        self.send(ticket, op, core::Client::submit)
+        self.send(ticket, op, false)
     }
 
     /// Submits an operation like [`Client::submit_as`], but allows it to be batched with others.
@@ -133,7 +136,7 @@ impl Client {
     ///
     /// Fails for the same reasons as [`Client::submit`].
     pub fn submit_in_turn(&self, ticket: Ticket, op: Op) -> Result<(), Error> {
-        self.send(ticket, op, core::Client::submit_in_turn)
+        self.send(ticket, op, true)
     }
 
     /// Flushes any operations that [`Client::submit_in_turn`] has buffered.
@@ -144,17 +147,30 @@ impl Client {
         }
     }
 
-    fn send(
-        &self,
-        ticket: Ticket,
-        op: Op,
-        submit: impl Fn(&core::Client, Ticket, core::Request) -> Result<(), core::Error>,
-    ) -> Result<(), Error> {
+    fn send(&self, ticket: Ticket, op: Op, in_turn: bool) -> Result<(), Error> {
         let inner = &*self.0;
         self.check_open()?;
-        match op {
-            Op::Session(request) => Ok(submit(&inner.session, ticket, request)?),
-            Op::Recipe(call) => inner.recipes.submit(ticket, call),
+        let (request, watcher) = match op {
+            Op::Session(request) => (request, None),
+            Op::Watch(request, id) => {
+                (request, Some(Watcher { id, replaced: inner.replaced_watches.clone() }))
+            }
+            Op::Recipe(call) => return inner.recipes.submit(ticket, call),
+        };
+        Ok(submit_with_watcher(&inner.session, ticket, request, watcher, in_turn)?)
+    }
+
+    /// Returns the watches that `successor` has replaced, or that any watch has for `None`. They
+    /// receive no event, so the binding must forget their callbacks. Each is returned once.
+    pub fn take_replaced_watches(&self, successor: Option<Ticket>) -> Vec<Ticket> {
+        if self.0.owner.is_here() { self.0.replaced_watches.take(successor) } else { Vec::new() }
+    }
+
+    /// Records that the caller of a request has stopped waiting for it. The request stays pending,
+    /// but a write is no longer sent in a later session.
+    pub fn report_timeout(&self, ticket: Ticket) {
+        if self.0.owner.is_here() {
+            self.0.recipes.report_timeout(ticket);
         }
     }
 
@@ -164,9 +180,13 @@ impl Client {
     /// released. If the operation was just about to finish, it completes normally instead.
     ///
     /// Returns `false` if the operation has already completed, or if it is a plain session request,
-    /// which cannot be cancelled.
+    /// which cannot be cancelled. [`Client::report_timeout`] then applies.
     pub fn cancel(&self, ticket: Ticket) -> bool {
-        self.0.owner.check().is_ok() && self.0.recipes.cancel(ticket)
+        let is_cancelled = self.0.owner.is_here() && self.0.recipes.cancel(ticket);
+        if !is_cancelled {
+            self.report_timeout(ticket);
+        }
+        is_cancelled
     }
 
     /// Cancels the operation `ticket` if it is pending, and stops the recipe that it has started,
@@ -246,9 +266,7 @@ impl Client {
     ///
     /// Fails for the same reasons as [`Client::submit`].
     pub fn begin(&self, ticket: Ticket, op: Op) -> Result<Call, Error> {
-        self.begin_with(ticket, op, |client, ticket, op| {
-            client.send(ticket, op, core::Client::submit)
-        })
+        self.begin_with(ticket, op, Client::submit_as)
     }
 
     /// Starts an operation like [`Client::begin`], but allows it to be batched with others. See
@@ -275,6 +293,7 @@ impl Client {
             owner: inner.owner.clone(),
             ticket,
             sets_watch: op.sets_watch(),
+            is_single_request: op.is_single_request(),
             // Register the slot before submitting the operation. If the completion arrived first,
             // it would not be routed to the slot.
             slot: inner.inbox.register_waiter(ticket),
@@ -493,6 +512,7 @@ pub struct Call {
     /// Whether the operation sets a watch. The binding must always receive the completion of such
     /// an operation, because it has to unregister the watcher if the operation fails.
     sets_watch: bool,
+    is_single_request: bool,
     slot: Arc<Slot>,
     /// Set once the completion has been returned to the caller or redirected to the inbox.
     is_finished: AtomicBool,
@@ -549,6 +569,19 @@ impl Call {
     ///
     /// Returns `TIMEOUT`, or the operation's own error if it failed in the meantime.
     pub fn give_up(&self) -> Result<Value, Error> {
+        let result = self.stop_waiting();
+        self.report_timeout();
+        result
+    }
+
+    /// Calls [`Client::report_timeout`], unless the operation may have waited for other clients.
+    pub fn report_timeout(&self) {
+        if self.owner.is_here() && (self.is_single_request || self.recipes.is_stalled()) {
+            self.recipes.report_timeout(self.ticket);
+        }
+    }
+
+    fn stop_waiting(&self) -> Result<Value, Error> {
         if self.recipes.cancel(self.ticket) {
             return match self.wait(None) {
                 Some(Err(error)) if error.code == code::CANCELLED => Err(Error::timeout()),

@@ -4,7 +4,7 @@
 //! and the runtime's threads do not exist in a forked child.
 
 use std::os::fd::{BorrowedFd, RawFd};
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, AtomicUsize, Ordering};
 
 use rustix::fs::{Stat, fstat};
 use rustix::process::getpid;
@@ -53,6 +53,30 @@ impl Owner {
     }
 }
 
+/// The number of this process's [`ForkWarning`]s.
+static STATE_WATCHES: AtomicUsize = AtomicUsize::new(0);
+
+/// Stands for a state watch. The first fork during the life of any such value logs a warning,
+/// because a child that only reads what the callback has stored never gets a `FORKED` error.
+#[derive(Debug)]
+pub struct ForkWarning(Owner);
+
+impl ForkWarning {
+    /// Counts a watch until the result is dropped.
+    pub fn arm() -> ForkWarning {
+        STATE_WATCHES.fetch_add(1, Ordering::Relaxed);
+        ForkWarning(Owner::this_process())
+    }
+}
+
+impl Drop for ForkWarning {
+    fn drop(&mut self) {
+        if self.0.is_here() {
+            STATE_WATCHES.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
 /// Runs `work`, and prevents other threads from forking until `work` returns.
 ///
 /// Use this function for code that takes a global lock. If the process forked while that lock was
@@ -88,12 +112,16 @@ fn register_fork_handlers() {
     }
     lock_forks();
     if !IS_REGISTERED.load(Ordering::Acquire) {
-        // SAFETY: The three handlers live as long as this library. They only access atomics, and
-        // never allocate or unwind. The result is ignored because registration can only fail when
-        // the process is out of memory.
+        // SAFETY: The three handlers live as long as this library. They never unwind, and that of
+        // the child only accesses atomics. The result is ignored because registration can only fail
+        // when the process is out of memory.
         #[allow(unsafe_code, reason = "no safe wrapper provides a hook that runs before a fork")]
         unsafe {
-            libc::pthread_atfork(Some(lock_forks), Some(unlock_forks), Some(after_fork_in_child));
+            libc::pthread_atfork(
+                Some(lock_forks),
+                Some(after_fork_in_parent),
+                Some(after_fork_in_child),
+            );
         }
         IS_REGISTERED.store(true, Ordering::Release);
     }
@@ -109,11 +137,29 @@ extern "C" fn lock_forks() {
     }
 }
 
-extern "C" fn unlock_forks() {
+fn unlock_forks() {
     FORK_LOCK.store(0, Ordering::Release);
+}
+
+/// The parent logs the warning, because the child has no thread that could deliver it.
+extern "C" fn after_fork_in_parent() {
+    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+    unlock_forks();
+    if STATE_WATCHES.load(Ordering::Relaxed) > 0
+        && !HAS_WARNED.swap(true, Ordering::Relaxed)
+        && let Ok(runtime) = crate::runtime::handle()
+    {
+        runtime.spawn(async {
+            tracing::warn!(
+                "the process has forked with a watch of data or children, which does not run in \
+                 the child; if the child needs it, create a client and a watch after the fork"
+            );
+        });
+    }
 }
 
 extern "C" fn after_fork_in_child() {
     FORK_COUNT.fetch_add(1, Ordering::Relaxed);
+    STATE_WATCHES.store(0, Ordering::Relaxed);
     unlock_forks();
 }

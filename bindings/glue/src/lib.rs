@@ -38,10 +38,11 @@ mod waker;
 pub use argument::{Argument, RecipeCall};
 pub use client::{Call, Client, Connecting, Ticket};
 pub use error::{Error, Outcome, name_of};
-pub use fork::Owner;
+pub use fork::{ForkWarning, Owner};
 pub use log::{Log, LogRecord};
 pub use op::Op;
 pub use options::Options;
+pub use pinfold_client::internal::WatcherId;
 pub use pinfold_client::{
     Acl, AddWatchMode, ClientInfo, CreateMode, EventKind, Id, MultiOp, MultiResult, ReadOp,
     ReadResult, Request, SessionState, Stat, WatchEvent, WatcherType,

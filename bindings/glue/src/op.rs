@@ -1,6 +1,7 @@
 //! The operations that a binding can submit.
 
 use pinfold_client::Request;
+use pinfold_client::internal::WatcherId;
 
 use crate::Error;
 use crate::argument::{Argument, RecipeCall};
@@ -11,6 +12,8 @@ use crate::argument::{Argument, RecipeCall};
 pub enum Op {
     /// A single request, which the session sends in submission order.
     Session(Request),
+    /// A read that sets a one-shot watch, with the identity of its callback.
+    Watch(Request, WatcherId),
     /// A recipe operation, which may send any number of requests.
     Recipe(RecipeCall),
 }
@@ -44,6 +47,24 @@ impl Op {
         }
     }
 
+    /// Identifies the callback of a one-shot watch, so that it replaces an equal one on its path.
+    /// The binding must then call [`crate::Client::take_replaced_watches`].
+    #[must_use]
+    pub fn with_watcher(self, watcher: Option<WatcherId>) -> Op {
+        match (self, watcher) {
+            (Op::Session(request), Some(watcher)) => Op::Watch(request, watcher),
+            (op, _) => op,
+        }
+    }
+
+    /// Returns `true` if the operation is one request, which never waits for other clients.
+    pub(crate) fn is_single_request(&self) -> bool {
+        match self {
+            Op::Session(_) | Op::Watch(..) => true,
+            Op::Recipe(call) => call.operation().name == "hold_write",
+        }
+    }
+
     /// Returns `true` if the operation sets a watch.
     pub(crate) fn sets_watch(&self) -> bool {
         match self {
@@ -52,7 +73,7 @@ impl Op {
                 | Request::GetData { watch, .. }
                 | Request::GetChildren { watch, .. },
             ) => *watch,
-            Op::Session(Request::AddWatch { .. }) => true,
+            Op::Session(Request::AddWatch { .. }) | Op::Watch(..) => true,
             _ => false,
         }
     }

@@ -29,6 +29,7 @@ mod worker;
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -36,6 +37,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Either, join_all, ready, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client as core;
+use pinfold_client::internal::{bind_write, is_stalled};
 use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue, wait_for_safety_margin};
 use rustc_hash::FxHashMap;
 use tokio::runtime::Handle;
@@ -74,6 +76,8 @@ pub(crate) struct Recipes {
     inbox: Arc<Inbox>,
     runtime: Handle,
     running: Mutex<FxHashMap<u64, Box<dyn AnyRunning>>>,
+    /// The highest ticket of a request that has timed out, or 0.
+    last_timed_out: AtomicU64,
     services: Services,
     counters: PathCache<Counter>,
     queues: PathCache<PriorityQueue>,
@@ -148,6 +152,7 @@ impl Recipes {
             inbox,
             runtime: runtime.clone(),
             running: Mutex::default(),
+            last_timed_out: AtomicU64::new(0),
             services: Services::default(),
             counters: PathCache::default(),
             queues: PathCache::default(),
@@ -217,6 +222,22 @@ impl Recipes {
     /// The operation completes promptly. It may still succeed if the cancellation comes too late.
     pub(crate) fn cancel(&self, ticket: u64) -> bool {
         lock(&self.pending).get_mut(&ticket).is_some_and(Pending::cancel)
+    }
+
+    /// Implements [`crate::Client::report_timeout`].
+    pub(crate) fn report_timeout(&self, ticket: u64) {
+        self.last_timed_out.fetch_max(ticket, Ordering::Relaxed);
+        bind_write(&self.session, ticket);
+    }
+
+    /// Returns `true` if a request that was made after the operation `ticket` has timed out.
+    pub(crate) fn has_timed_out_since(&self, ticket: u64) -> bool {
+        self.last_timed_out.load(Ordering::Relaxed) > ticket
+    }
+
+    /// Returns `true` if no server is responding.
+    pub(crate) fn is_stalled(&self) -> bool {
+        is_stalled(&self.session)
     }
 
     /// Cancels the operation `ticket`, and stops the recipe that it has started or still starts.

@@ -82,6 +82,12 @@ impl NativeClient {
         &self.client
     }
 
+    /// Submits a read. `watcher` identifies the listener of its watch, if it sets one.
+    fn read(&self, request: Request, watcher: Option<i64>) -> Submitted {
+        let watcher = watcher.map(|id| id.cast_unsigned().into());
+        self.submit(|| Ok(Op::from(request).with_watcher(watcher)))
+    }
+
     pub(crate) fn submit<T: Into<Op>>(&self, op: impl FnOnce() -> Result<T, Error>) -> Submitted {
         let ticket = self.client.reserve();
         match catch_panic(|| self.client.submit_in_turn(ticket, op()?.into())) {
@@ -124,6 +130,12 @@ impl NativeClient {
     pub fn promote_losses(&self) -> u32 {
         let urgent = self.client.prepend_losses(&mut self.items.borrow_mut(), usize::MAX);
         u32::try_from(urgent).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the watches that an equal watcher has replaced since the last call.
+    #[napi]
+    pub fn take_replaced_watches(&self) -> Vec<f64> {
+        self.client.take_replaced_watches(None).into_iter().map(|ticket| ticket as f64).collect()
     }
 
     /// Flushes buffered requests. JavaScript must call this after it has submitted all operations
@@ -210,14 +222,14 @@ impl NativeClient {
 
     /// Submits a request to check whether a znode exists.
     #[napi]
-    pub fn exists(&self, path: String, watch: bool) -> Submitted {
-        self.submit(|| Ok(Request::Exists { path, watch }))
+    pub fn exists(&self, path: String, watcher: Option<i64>) -> Submitted {
+        self.read(Request::Exists { path, watch: watcher.is_some() }, watcher)
     }
 
     /// Submits a request to read a znode's data.
     #[napi]
-    pub fn get(&self, path: String, watch: bool) -> Submitted {
-        self.submit(|| Ok(Request::GetData { path, watch }))
+    pub fn get(&self, path: String, watcher: Option<i64>) -> Submitted {
+        self.read(Request::GetData { path, watch: watcher.is_some() }, watcher)
     }
 
     /// Submits a request to replace a znode's data.
@@ -228,8 +240,8 @@ impl NativeClient {
 
     /// Submits a request to list a znode's children.
     #[napi]
-    pub fn get_children(&self, path: String, watch: bool) -> Submitted {
-        self.submit(|| Ok(Request::GetChildren { path, watch }))
+    pub fn get_children(&self, path: String, watcher: Option<i64>) -> Submitted {
+        self.read(Request::GetChildren { path, watch: watcher.is_some() }, watcher)
     }
 
     /// Submits a request to read a znode's ACL.

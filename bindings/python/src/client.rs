@@ -96,6 +96,16 @@ impl Client {
         self.inner.cancel(ticket)
     }
 
+    /// Records that the caller of a request has stopped waiting for it.
+    fn report_timeout(&self, ticket: u64) {
+        self.inner.report_timeout(ticket);
+    }
+
+    /// Returns the watches that an equal watcher has replaced since the last call.
+    fn take_replaced_watches(&self) -> Vec<u64> {
+        self.inner.take_replaced_watches(None)
+    }
+
     /// Cancels the operation `ticket`, and stops the recipe that it has started, if any.
     fn abandon(&self, ticket: u64) {
         self.inner.abandon(ticket);
@@ -300,6 +310,11 @@ impl Call {
         let timeout = argument::timeout(Some(timeout))?;
         self.client.end_turn();
         Ok(py.detach(|| self.call.wait_ready(timeout)))
+    }
+
+    /// Records that the caller was told of a timeout, but leaves the operation pending.
+    fn report_timeout(&self) {
+        self.call.report_timeout();
     }
 
     /// Blocks until the result arrives and returns it. This may only be called once.

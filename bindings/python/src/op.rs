@@ -142,6 +142,22 @@ impl Op {
         Ok(Request::CheckWatches { path, kind: argument::watch_type(watch_type)? }.into())
     }
 
+    /// Returns the path of a read, and whether it lists the children.
+    fn watch_target(&self) -> Option<(&str, bool)> {
+        match &self.inner {
+            glue::Op::Session(Request::GetChildren { path, .. }) => Some((path, true)),
+            glue::Op::Session(Request::GetData { path, .. } | Request::Exists { path, .. }) => {
+                Some((path, false))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns a copy of a read whose watch replaces that of the same `watcher`.
+    fn with_watcher(&self, watcher: u64) -> Op {
+        Op { inner: self.inner.clone().with_watcher(Some(watcher.into())) }
+    }
+
     /// Creates the recipe operation `name`. An argument of `None` takes its default value.
     #[staticmethod]
     #[pyo3(signature = (name, *arguments))]

@@ -2,13 +2,15 @@
 
 mod builder;
 pub(crate) mod capabilities;
+pub(crate) mod chroot;
 mod convert;
 pub(crate) mod heads;
 pub(crate) mod inherited_acl;
+pub(crate) mod outage;
 mod range;
 mod retry;
 mod size;
-mod watching;
+pub(crate) mod watching;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use tokio::sync::{oneshot, watch};
 use crate::pending::Pending;
 use crate::session::chain::SessionChain;
 use crate::shared::{Call, Completion, Shared, default_acl};
+use crate::watches::watcher::Watcher;
 use crate::watches::{Target, WatchKey};
 use crate::{
     Error, ErrorKind, MultiOp, MultiResult, Options, ReadOp, ReadResult, Request, Response,
@@ -173,7 +176,7 @@ impl Client {
     /// `AUTH_FAILED` if the session has ended. In all of these cases, the request is not sent and
     /// the sink is not called.
     pub fn submit(&self, ticket: u64, request: Request) -> Result<(), Error> {
-        self.shared().submit(self.sink_call(ticket, request)?)
+        self.shared().submit(self.sink_call(ticket, request, None)?)
     }
 
     /// Submits a request like [`Client::submit`], but batches it with other requests.
@@ -185,7 +188,7 @@ impl Client {
     /// # Errors
     /// Returns the same errors as [`Client::submit`].
     pub fn submit_in_turn(&self, ticket: u64, request: Request) -> Result<(), Error> {
-        self.shared().submit_in_turn(self.sink_call(ticket, request)?)
+        self.shared().submit_in_turn(self.sink_call(ticket, request, None)?)
     }
 
     /// Sends any requests that [`Client::submit_in_turn`] has held back, and ends the turn.
@@ -193,7 +196,12 @@ impl Client {
         self.shared().queue.end_turn();
     }
 
-    fn sink_call(&self, ticket: u64, request: Request) -> Result<Call, Error> {
+    fn sink_call(
+        &self,
+        ticket: u64,
+        request: Request,
+        watcher: Option<Box<Watcher>>,
+    ) -> Result<Call, Error> {
         let Some(sink) = &self.shared.sink else {
             return Err(Error::new(
                 ErrorKind::InvalidArgument,
@@ -204,7 +212,8 @@ impl Client {
             Request::RemoveWatches { ticket } => Some(WatchKey::Ticket(ticket)),
             _ => None,
         };
-        let watch = request.watch_kind().map(|_| Target::Sink(ticket, sink.clone()));
+        let watch =
+            request.watch_kind().map(|_| Target::Sink { ticket, sink: sink.clone(), watcher });
         Ok(Call { watch, remove, ..self.call(request, Completion::Sink(ticket)) })
     }
 

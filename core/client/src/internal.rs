@@ -1,6 +1,12 @@
 //! The exports that only Pinfold's own crates use. They can change with any release.
 
 pub use crate::client::capabilities::has_capability;
+pub use crate::client::chroot::ensure_chroot;
 pub use crate::client::heads::{HeadPage, read_head_page};
 pub use crate::client::inherited_acl::{InheritedAcl, has_default_acl};
+pub use crate::client::outage::{
+    BoundWrites, bind_write, bind_writes, has_pending_calls, is_stalled,
+};
+pub use crate::client::watching::submit_with_watcher;
+pub use crate::watches::watcher::{ReplacedWatches, Watcher, WatcherId};
 pub use pinfold_proto::internal::{HeadRange, TEMPORARY};

@@ -72,10 +72,10 @@ pub struct Options {
     pub session: Option<SessionToken>,
     /// Whether to start a new session automatically when the session expires.
     ///
-    /// This option is meant for applications that only read and write data. When the session
-    /// expires, its ephemeral nodes are deleted and requests in flight fail with `SESSION_EXPIRED`.
-    /// Queued requests and watches move to the new session. Every one-shot watch on an existing
-    /// node then fires, because the node may have changed.
+    /// When the session expires, its ephemeral nodes are deleted and requests in flight fail with
+    /// `SESSION_EXPIRED`. So do the writes that were made while it held a lock or led an election.
+    /// Other queued requests and watches move to the new session. Every one-shot watch on an
+    /// existing node then fires, because the node may have changed.
     ///
     /// The default is `false`, which means that every call fails after the session has expired.
     pub renew_session: bool,

@@ -39,6 +39,8 @@ pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) clock: SessionClock,
     pub(crate) last_failure: LastFailure,
+    /// Has one more reference for each lock that the session holds.
+    pub(crate) holders: Arc<()>,
     /// The next watch ID. All sessions of a client share it, because watches can outlive a session.
     next_watch: Arc<AtomicU64>,
     /// The values of [`Shared::local`], at most one of each type.
@@ -75,6 +77,7 @@ impl Shared {
             identity: Identity::new(&config.options),
             clock: SessionClock::new(config.options.session_timeout, config.sleep_clock()),
             last_failure: LastFailure::default(),
+            holders: Arc::default(),
             config,
             sink,
             lifecycle,
@@ -128,7 +131,10 @@ impl Shared {
         self.push(call, true).map(|wake| self.queue.wake(wake, || self.caller_may_poll()))
     }
 
-    fn push(&self, call: Call, in_turn: bool) -> Result<Wake, Error> {
+    fn push(&self, mut call: Call, in_turn: bool) -> Result<Wake, Error> {
+        if call.request.is_write() && Arc::strong_count(&self.holders) > 1 {
+            call.outlives_session = false;
+        }
         let Config { options, hosts, .. } = &self.config;
         call.request.check(options.max_request, hosts.chroot.len())?;
         let closing_error = || Error::session_ended(self.lifecycle.closed_state());

@@ -17,10 +17,12 @@ mod active;
 pub(crate) mod channel;
 pub(crate) mod emulated;
 pub(crate) mod merged;
+pub(crate) mod watcher;
 
 use active::ActiveWatches;
 use channel::{EventSender, NodeData};
 use merged::MergedWatches;
+use watcher::Watcher;
 
 /// The maximum total size of the paths in one `SetWatches` request, in bytes. ZooKeeper's clients
 /// use the same limit to keep the request below `jute.maxbuffer` (ZOOKEEPER-706).
@@ -46,7 +48,7 @@ impl Change<'_> {
 #[derive(Clone)]
 pub(crate) enum Target {
     /// The client's sink, together with the ticket of the request that set the watch.
-    Sink(u64, Arc<dyn Sink>),
+    Sink { ticket: u64, sink: Arc<dyn Sink>, watcher: Option<Box<Watcher>> },
     /// The channel of a [`crate::Watch`], together with the ID that the client assigned to it.
     Channel(u64, EventSender),
 }
@@ -61,15 +63,31 @@ pub(crate) enum WatchKey {
 impl Target {
     pub(crate) fn key(&self) -> WatchKey {
         match self {
-            Target::Sink(ticket, _) => WatchKey::Ticket(*ticket),
+            Target::Sink { ticket, .. } => WatchKey::Ticket(*ticket),
             Target::Channel(id, _) => WatchKey::Channel(*id),
+        }
+    }
+
+    fn watcher(&self) -> Option<&Watcher> {
+        match self {
+            Target::Sink { watcher, .. } => watcher.as_deref(),
+            Target::Channel(..) => None,
+        }
+    }
+
+    /// Tells the binding that this watch stands in for `replaced`, which receives no event.
+    fn record_replacement(&self, replaced: WatchKey) {
+        if let Target::Sink { ticket, watcher: Some(watcher), .. } = self
+            && let WatchKey::Ticket(replaced) = replaced
+        {
+            watcher.replaced.record(*ticket, replaced);
         }
     }
 
     /// Returns `true` if the receiver of the events has been dropped.
     fn is_dropped(&self) -> bool {
         match self {
-            Target::Sink(..) => false,
+            Target::Sink { .. } => false,
             Target::Channel(_, sender) => sender.is_closed(),
         }
     }
@@ -81,7 +99,7 @@ impl Target {
 
     fn deliver(&self, event: WatchEvent, data: Option<&NodeData>) {
         match self {
-            Target::Sink(ticket, sink) => sink.event(*ticket, event),
+            Target::Sink { ticket, sink, .. } => sink.event(*ticket, event),
             Target::Channel(_, sender) => sender.send(event, data),
         }
     }
@@ -89,7 +107,7 @@ impl Target {
     /// Returns the total weight of the events that the application has not read.
     fn unread(&self) -> usize {
         match self {
-            Target::Sink(_, sink) => sink.unread_events(),
+            Target::Sink { sink, .. } => sink.unread_events(),
             Target::Channel(_, sender) => sender.unread(),
         }
     }
@@ -198,8 +216,20 @@ impl Watches {
         self.active.remove(key).is_some()
     }
 
-    /// Adds a watch after the server has confirmed it.
+    /// Adds a watch after the server has confirmed it. It takes the place of an equal watcher.
     pub(crate) fn add(&mut self, kind: WatchKind, path: Arc<str>, target: Target) {
+        if let Some(watcher) = target.watcher()
+            && let Some(previous) = self.active.replace(target.key(), watcher.id)
+        {
+            target.record_replacement(previous);
+            let mut targets = self.table(kind).get_mut(&path).into_iter().flatten();
+            if let Some(place) = targets.find(|other| other.key() == previous) {
+                *place = target;
+                return;
+            }
+            // The node was created or deleted without an event, as an ACL can cause.
+            self.remove(previous, kind.watcher_type(), &path);
+        }
         self.table(kind).entry(path).or_default().push(target);
     }
 
@@ -289,11 +319,18 @@ impl Watches {
             EventType::NodeChildrenChanged => &[WatchKind::Child],
             EventType::None => &[],
         };
+        let mut fired = Vec::new();
         for kind in one_shot {
-            for target in self.table(*kind).remove(server_path).unwrap_or_default() {
-                self.active.remove(target.key());
-                target.deliver(change.to_event(), change.data);
-            }
+            fired.extend(self.table(*kind).remove(server_path).unwrap_or_default());
+        }
+        for target in &fired {
+            self.active.remove(target.key());
+        }
+        if kind == EventType::NodeDeleted {
+            merge_equal_watchers(&mut fired);
+        }
+        for target in fired {
+            target.deliver(change.to_event(), change.data);
         }
     }
 
@@ -388,6 +425,22 @@ impl Watches {
             self.active.remove(target.key());
         }
     }
+}
+
+/// Keeps only the last target of each watcher. A deletion fires the watches of both the data and
+/// the children, but is only one change.
+fn merge_equal_watchers(targets: &mut Vec<Target>) {
+    let last_targets: FxHashMap<_, _> =
+        targets.iter().filter_map(|target| Some((target.watcher()?.id, target.clone()))).collect();
+    targets.retain(|target| {
+        let Some(watcher) = target.watcher() else { return true };
+        let last = &last_targets[&watcher.id];
+        let is_last = last.key() == target.key();
+        if !is_last {
+            last.record_replacement(target.key());
+        }
+        is_last
+    });
 }
 
 /// Returns the client's watch kinds that correspond to the protocol's watcher type `wanted`.

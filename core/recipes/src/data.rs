@@ -8,4 +8,5 @@ pub(crate) mod persistent_node;
 pub(crate) mod rendezvous;
 pub(crate) mod sequence;
 pub(crate) mod tree;
+pub(crate) mod view;
 pub(crate) mod watch;

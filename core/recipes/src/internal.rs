@@ -1,10 +1,12 @@
 //! The exports that only Pinfold's own crates use. They can change with any release.
 
 pub use crate::app::template::{Calls, Dialect, Retention, SubmitOnce, Template, Templates};
-pub use crate::data::cache::view::View;
 pub use crate::data::cache::wait_until_loaded;
+pub use crate::data::view::View;
 pub use crate::lock::hold::DISMISSED;
-pub use crate::lock::run::{dismiss, ends_term, log_overrun, resign, wait_for_loss};
+pub use crate::lock::run::{
+    Losses, WorkError, dismiss, ends_term, log_overrun, resign, wait_for_loss,
+};
 pub use crate::lock::terms::{OnExpiredClient, terms};
 pub use crate::tasks::claim::claim::drop_undelivered;
 pub use crate::tasks::handles::queue::rows::RelayedQueue;

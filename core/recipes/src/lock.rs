@@ -5,6 +5,7 @@ pub(crate) mod claim;
 pub(crate) mod contender;
 pub(crate) mod election;
 pub(crate) mod hold;
+mod layout_warnings;
 pub(crate) mod lock;
 pub(crate) mod lock_queue;
 pub(crate) mod naming;

@@ -17,6 +17,7 @@ mod cgroup;
 #[cfg_attr(not(target_os = "macos"), path = "linux.rs")]
 mod platform;
 mod posix;
+mod stop_signals;
 
 use std::time::Duration;
 
@@ -29,9 +30,10 @@ pub use platform::{
     start_time, unreclaimable_memory, usage,
 };
 pub use posix::{
-    StopSignals, continuous_time, default_stack_size, duplicate_inherited_socket, flush_c_output,
+    continuous_time, default_stack_size, duplicate_inherited_socket, flush_c_output,
     is_signal_ignored, monotonic_time, user_name,
 };
+pub use stop_signals::StopSignals;
 
 /// The resources that the current process uses.
 #[derive(Clone, Copy, Debug)]

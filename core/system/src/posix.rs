@@ -3,11 +3,8 @@
 use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, RawFd};
 use std::os::unix::net::UnixStream;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal as SignalName, sigaction};
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::{User, getuid};
 use rustix::fs::{FileType, fstat};
@@ -44,16 +41,21 @@ pub fn user_name() -> String {
 }
 
 /// Returns `true` if this process ignores `signal`, as it ignores `SIGHUP` under nohup(1).
-#[allow(unsafe_code, reason = "no safe wrapper reads a signal's action without replacing it")]
 pub fn is_signal_ignored(signal: Signal) -> bool {
+    signal_handler(signal.as_raw()) == libc::SIG_IGN
+}
+
+/// Returns the address of the handler of `signal`, or `SIG_DFL` or `SIG_IGN`.
+#[allow(unsafe_code, reason = "no safe wrapper reads a signal's action without replacing it")]
+pub(crate) fn signal_handler(signal: libc::c_int) -> libc::sighandler_t {
     let mut action = MaybeUninit::<libc::sigaction>::zeroed();
     // SAFETY: Without a new action, the call only writes the current one to `action`. All zeros are
     // a valid value of the struct, so it is also initialised if the call fails.
     let action = unsafe {
-        libc::sigaction(signal.as_raw(), std::ptr::null(), action.as_mut_ptr());
+        libc::sigaction(signal, std::ptr::null(), action.as_mut_ptr());
         action.assume_init()
     };
-    action.sa_sigaction == libc::SIG_IGN
+    action.sa_sigaction
 }
 
 #[cfg(test)]
@@ -95,64 +97,6 @@ pub fn duplicate_inherited_socket(number: RawFd, inode: u64) -> Option<UnixStrea
     }
     fcntl_setfd(descriptor, FdFlags::CLOEXEC).ok()?;
     descriptor.try_clone_to_owned().ok().map(UnixStream::from)
-}
-
-/// The number of signals that [`StopSignals`] has caught.
-static STOP_SIGNALS: AtomicUsize = AtomicUsize::new(0);
-/// The number of [`StopSignals`], and the actions that the first of them has replaced.
-static CATCHERS: Mutex<(usize, Vec<(SignalName, SigAction)>)> = Mutex::new((0, Vec::new()));
-
-/// Catches SIGTERM and SIGINT. Their previous actions return when the last such value is dropped,
-/// which suits a library better than Tokio's handlers, which stay for ever.
-#[derive(Debug)]
-pub struct StopSignals {
-    earlier: usize,
-}
-
-#[allow(unsafe_code, reason = "no safe wrapper restores the previous action of a signal")]
-impl StopSignals {
-    /// Starts to catch the signals.
-    pub fn catch() -> StopSignals {
-        extern "C" fn count(_: libc::c_int) {
-            STOP_SIGNALS.fetch_add(1, Ordering::Relaxed);
-        }
-        let earlier = STOP_SIGNALS.load(Ordering::Relaxed);
-        let (catchers, replaced) = &mut *CATCHERS.lock().unwrap_or_else(PoisonError::into_inner);
-        if *catchers == 0 {
-            let action =
-                SigAction::new(SigHandler::Handler(count), SaFlags::SA_RESTART, SigSet::empty());
-            // SAFETY: The handler only changes an atomic.
-            let replace = |signal| Some((signal, unsafe { sigaction(signal, &action) }.ok()?));
-            replaced
-                .extend([SignalName::SIGTERM, SignalName::SIGINT].into_iter().filter_map(replace));
-        }
-        *catchers += 1;
-        StopSignals { earlier }
-    }
-
-    /// Returns `true` if a signal has arrived since this value was created.
-    pub fn has_arrived(&self) -> bool {
-        self.count() > 0
-    }
-
-    /// Returns the number of signals that have arrived since this value was created.
-    pub fn count(&self) -> usize {
-        STOP_SIGNALS.load(Ordering::Relaxed).wrapping_sub(self.earlier)
-    }
-}
-
-#[allow(unsafe_code, reason = "no safe wrapper restores the previous action of a signal")]
-impl Drop for StopSignals {
-    fn drop(&mut self) {
-        let (catchers, replaced) = &mut *CATCHERS.lock().unwrap_or_else(PoisonError::into_inner);
-        *catchers -= 1;
-        if *catchers == 0 {
-            for (signal, action) in replaced.drain(..) {
-                // SAFETY: The process has had this action before.
-                let _ = unsafe { sigaction(signal, &action) };
-            }
-        }
-    }
 }
 
 /// Writes out what C code has printed to its buffered standard output.

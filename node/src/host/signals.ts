@@ -1,5 +1,7 @@
 // Runs a leader, a master or a worker until the process receives SIGTERM or SIGINT.
 
+import { clearTimeout, setTimeout } from "./timers";
+
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 
 /** @internal Calls `listener` for each signal. Returns a function that removes it. */
@@ -7,6 +9,26 @@ export function onSignal(listener: () => void): () => void {
   for (const signal of SIGNALS) process.on(signal, listener);
   return () => {
     for (const signal of SIGNALS) process.off(signal, listener);
+  };
+}
+
+/**
+ * How long further signals count as the first. A parent process may forward a signal that the whole
+ * process group has received.
+ */
+const SIGNAL_WINDOW_MS = 1000;
+
+/** @internal Like `onSignal`, but only for the first signal. Later ones have their usual effect. */
+export function onFirstSignal(listener: () => void): () => void {
+  let timer: NodeJS.Timeout | undefined;
+  const remove = onSignal(() => {
+    if (timer) return;
+    timer = setTimeout(remove, SIGNAL_WINDOW_MS);
+    listener();
+  });
+  return () => {
+    clearTimeout(timer);
+    remove();
   };
 }
 

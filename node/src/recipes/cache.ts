@@ -92,6 +92,11 @@ export class TreeCache extends Followed {
     return this.#watch?.close() ?? this.#stop();
   }
 
+  /** Stops the cache, and waits for a running listener as a `StateWatch` does. */
+  override [Symbol.asyncDispose](): Promise<void> {
+    return this.#watch?.[Symbol.asyncDispose]() ?? this.#stop();
+  }
+
   #stop(): Promise<void> {
     return super.close();
   }

@@ -2,8 +2,7 @@ import { isMainThread } from "node:worker_threads";
 import type { DataLike } from "../argument";
 import * as argument from "../argument";
 import type { Client } from "../client";
-import { onSignal } from "../host/signals";
-import { queueMicrotask } from "../host/timers";
+import { onFirstSignal } from "../host/signals";
 import { cancelled, Inbox, SIGNAL } from "../inbox";
 import { jsonable } from "../json";
 import type { NativeValue } from "../native";
@@ -35,8 +34,8 @@ export interface LeadOptions {
   /** Stops `run` when it aborts. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Whether SIGINT and SIGTERM stop `run`, which must then be called on the main thread. A second
-   * signal has its usual effect. Default: false.
+   * Whether SIGINT and SIGTERM stop `run`, which must then be called on the main thread. A signal
+   * that comes over a second after the first has its usual effect. Default: false.
    */
   readonly stopOnSignals?: boolean | undefined;
 }
@@ -49,6 +48,7 @@ export class LeaderElection {
   readonly #path: string;
   readonly #layout: ElectionLayout | undefined;
   readonly #priority: number | undefined;
+  #latest: Leadership | undefined;
 
   /** `path` is made when it is missing. */
   constructor(client: Client, path: string, options?: ElectionOptions) {
@@ -60,11 +60,20 @@ export class LeaderElection {
   }
 
   /**
+   * Whether a term that was won through this object is held. It contacts no server, so a probe or
+   * a request handler can read it.
+   */
+  get isLeader(): boolean {
+    return this.#latest?.isHeld ?? false;
+  }
+
+  /**
    * Calls `work` each time that this client is elected.
    *
    * `work` must settle once `term.signal` aborts. This method then campaigns again, as it does if
-   * `work` rejects because the term or the connection was lost. If `work` resolves or rejects with
-   * another error while it leads, this method resigns and settles in the same way.
+   * `work` rejects because the term or the connection was lost, or because a request has timed out.
+   * If `work` resolves or rejects with another error while it leads, this method resigns and
+   * settles in the same way.
    *
    * A stop aborts `term.signal`, waits for `work`, and only then resigns. The result is undefined
    * if `work` has returned no value after the stop, and if the client is closed. If the session
@@ -81,13 +90,8 @@ export class LeaderElection {
     }
     if (argument.signal("options.signal", signal)?.aborted) return undefined;
     const stopping = new AbortController();
-    const stop = (): void => {
-      // Libraries such as signal-exit kill the process if they find no other listener.
-      if (ignoreSignals) queueMicrotask(ignoreSignals);
-      signal?.removeEventListener("abort", stop);
-      stopping.abort();
-    };
-    const ignoreSignals = stopOnSignals ? onSignal(stop) : undefined;
+    const stop = (): void => stopping.abort();
+    const ignoreSignals = stopOnSignals ? onFirstSignal(stop) : undefined;
     signal?.addEventListener("abort", stop);
     try {
       for await (const term of this.#terms("election_run", Term, data, stopping.signal)) {
@@ -101,7 +105,8 @@ export class LeaderElection {
       }
       return undefined;
     } finally {
-      stop();
+      ignoreSignals?.();
+      signal?.removeEventListener("abort", stop);
     }
   }
 
@@ -159,6 +164,7 @@ export class LeaderElection {
       while (!signal?.aborted) {
         term = await inbox.recipe("election_next_term", () => [recipe], decode);
         if (!term || signal?.aborted) return;
+        this.#latest = term;
         term.startWork();
         try {
           yield term;
@@ -208,7 +214,10 @@ export class LeaderElection {
     return follow(this.#inbox, "election_observe", "election_ignore", () => this.#place(), leader);
   }
 
-  readonly #won = (value: NativeValue): Leadership => new Leadership(this.#inbox, value);
+  readonly #won = (value: NativeValue): Leadership => {
+    this.#latest = new Leadership(this.#inbox, value);
+    return this.#latest;
+  };
 
   #candidate(data: DataLike = ""): () => unknown[] {
     return () => [

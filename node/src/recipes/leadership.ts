@@ -52,12 +52,38 @@ export class Term extends Leadership {
       if (this.signal.aborted && LOSS_ERRORS.has(error.codeName)) return true;
       if (this.#hasResigned) return false;
       const { inbox } = this;
+      if (error.codeName === "CANCELLED" && this.#explains(error.cause)) return true;
       return inbox.isClosing || inbox.native.endsTerm(this.recipe, error.code, error.path);
     }
     if (ABORT_ERRORS.has((error as Error).name) && this.signal.aborted) return true;
+    if (this.#explains(error)) return true;
     return causesOf(error).every((each) => this.isEndedBy(each, [...seen, error]));
   }
+
+  /** Returns whether `error` is I/O that a loss has aborted, or a timeout in an outage. */
+  #explains(error: unknown): boolean {
+    const { name, code } = (error ?? {}) as Partial<NodeJS.ErrnoException>;
+    // This is the reason of `AbortSignal.timeout`, with which a leader limits a request.
+    const isTimeout = name === "TimeoutError";
+    if (isTimeout && this.isHeld) return this.#isEndedByCode("TIMEOUT");
+    if (!isTimeout && !ABORTED_IO_CODES.has(code)) return false;
+    // Unlike a stop, a real loss also explains an error with which a server rejects a request.
+    return this.wasCutShort && this.#isEndedByCode("NO_NODE");
+  }
+
+  #isEndedByCode(name: ErrorName): boolean {
+    return this.inbox.native.endsTerm(this.recipe, new PinfoldError(name, "").code, null);
+  }
 }
+
+/** The codes with which Node reports a socket or a stream that an aborted signal has destroyed. */
+const ABORTED_IO_CODES: ReadonlySet<unknown> = new Set([
+  "ECONNABORTED",
+  "ECONNRESET",
+  "EPIPE",
+  "ERR_STREAM_DESTROYED",
+  "ERR_STREAM_PREMATURE_CLOSE",
+]);
 
 /** Returns the errors that `error` wraps, or `[undefined]` if it wraps none. */
 function causesOf(error: object): readonly unknown[] {

@@ -1,10 +1,11 @@
 // Watches that pass each state or event of a recipe to a listener, one call at a time.
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { inspect } from "node:util";
 import * as argument from "../argument";
 import type { Client } from "../client";
 import { PinfoldError } from "../error";
-import { setImmediate } from "../host/timers";
+import { clearTimeout, setImmediate, setTimeout } from "../host/timers";
 import { Inbox } from "../inbox";
 import { logError } from "../log";
 import type { NativeValue } from "../native";
@@ -22,6 +23,8 @@ export interface ListenerOptions {
 export interface StateWatchOptions extends ListenerOptions {
   /** Cancels the first read, so that the call rejects with CANCELLED. It has no effect later. */
   readonly signal?: AbortSignal | undefined;
+  /** Whether to resolve only after the first call of the listener has finished. Default: false. */
+  readonly wait?: boolean | undefined;
 }
 
 /** The items that a watch delivers. `next` rejects if their recipe has failed. */
@@ -34,6 +37,13 @@ interface Listeners<T> extends ListenerOptions {
   readonly listener: (item: T) => unknown;
 }
 
+/** How long the end of a block waits for a listener, which may be waiting for the block. */
+const JOIN_MS = 10_000;
+
+/** The watch whose listener is running. It slows down all promises, so it is off between calls. */
+const currentWatch = new AsyncLocalStorage<StateWatch>();
+let runningCalls = 0;
+
 /** A watch that calls a listener. It runs until it or its client is closed. */
 export class StateWatch {
   /** Resolves when the watch or its client is closed, and rejects if the watch fails. */
@@ -42,6 +52,9 @@ export class StateWatch {
   readonly #subject: string;
   readonly #source: Source<unknown>;
   #isClosed = false;
+  /** The latest call of a listener. It never rejects. */
+  #latestCall: Promise<void> | undefined;
+  #onCalled: (() => void) | undefined;
 
   /** @internal `subject` names the watch in the log. */
   constructor(inbox: Inbox, subject: string, source: Source<unknown>, listeners: Listeners<never>) {
@@ -62,8 +75,25 @@ export class StateWatch {
     return this.#source.close();
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
+  /** Stops the watch, and waits up to 10 seconds for a running listener, unless that calls it. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    const isInListener = currentWatch.getStore() === this;
+    await this.close();
+    if (isInListener) return;
+    let timer: NodeJS.Timeout | undefined;
+    const overdue = new Promise<boolean>((resolve) => {
+      timer = setTimeout(() => resolve(true), JOIN_MS);
+    });
+    if (await Promise.race([this.#latestCall, overdue])) {
+      const delay = `${JOIN_MS / 1000} s after the end of its block`;
+      logError(`a listener of ${this.#subject} is still running ${delay}`);
+    }
+    clearTimeout(timer);
+  }
+
+  /** @internal Settles when the next call of the listener has finished, or the watch has ended. */
+  nextCall(): Promise<void> {
+    return Promise.race([this.ended, new Promise<void>((resolve) => (this.#onCalled = resolve))]);
   }
 
   async #deliver(listener: (item: never) => unknown): Promise<void> {
@@ -74,7 +104,9 @@ export class StateWatch {
         const { done, value } = await this.#source.next();
         this.#inbox.reportLosses();
         if (done || this.#isClosed || this.#inbox.isClosing) return;
-        await this.#call(() => listener(value as never));
+        this.#latestCall = this.#call(() => listener(value as never));
+        await this.#latestCall;
+        this.#onCalled?.();
       }
     } finally {
       // After an overflow of unread events, the recipe is still running.
@@ -83,12 +115,15 @@ export class StateWatch {
   }
 
   async #call(listener: () => unknown): Promise<void> {
+    runningCalls += 1;
     try {
-      await listener();
+      await currentWatch.run(this, listener);
     } catch (error) {
       const isRefused = error instanceof PinfoldError && error.codeName === "CLOSED";
       if (isRefused && this.#inbox.isClosing) return;
       logError(`a listener of ${this.#subject} threw ${inspect(error)}`);
+    } finally {
+      if (--runningCalls === 0) currentWatch.disable();
     }
   }
 }
@@ -111,7 +146,7 @@ export async function listenTo<T>(
 
 /**
  * Calls `listener` with a znode's current state, and again after each change. Both arguments are
- * null while the znode does not exist. The first call comes after the promise has resolved.
+ * null while the znode does not exist. Without `wait`, the promise resolves before the first call.
  *
  * The watch can skip states, but always reaches the latest one, also after an outage or an expired
  * session. Each call is awaited before the next one, and its error is logged.
@@ -145,7 +180,7 @@ export async function watchChildren(
   );
 }
 
-function watchState(
+async function watchState(
   client: Client,
   operation: string,
   path: string,
@@ -159,6 +194,10 @@ function watchState(
     close: () => end(inbox, recipe, "cache_unwatch"),
   });
   const start = () =>
-    inbox.recipe(operation, () => args, source, options, { onError: 1, signal: 1 });
-  return listenTo(inbox, `the watch of ${path}`, start, listener, { onError: options?.onError });
+    inbox.recipe(operation, () => args, source, options, { onError: 1, signal: 1, wait: 1 });
+  const wait = argument.bool("wait", options?.wait ?? false);
+  const subject = `the watch of ${path}`;
+  const watch = await listenTo(inbox, subject, start, listener, { onError: options?.onError });
+  if (wait) await watch.nextCall();
+  return watch;
 }

@@ -97,6 +97,49 @@ test("SIGTERM lets the leader finish its step before it resigns", async (t) => {
   assert.deepEqual(await ended, { stdout, stderr: "", status: 0, signal: null });
 });
 
+test("only a signal that comes a second after the first ends the process", async (t) => {
+  const { path } = await candidate(t);
+  const { ended } = run(
+    `const [hosts, path] = process.argv.slice(1);
+    await new LeaderElection(await Client.connect(hosts), path).run(async (term) => {
+      process.kill(process.pid, "SIGTERM");
+      await term.lost();
+      process.kill(process.pid, "SIGTERM");
+      console.log("alive");
+      await new Promise(() => setInterval(() => process.kill(process.pid, "SIGTERM"), 100));
+    }, { stopOnSignals: true });`,
+    hosts,
+    path,
+  );
+  assert.deepEqual(await ended, { stdout: "alive\n", stderr: "", status: null, signal: "SIGTERM" });
+});
+
+test("aborted I/O is absorbed only after a loss", async (t) => {
+  const { client, election } = await candidate(t);
+  const leads = [];
+  const work = async (term) => {
+    if (leads.length === 0) await Promise.all([client.delete(term.path), term.lost()]);
+    leads.push(election.isLeader);
+    throw Object.assign(new Error("aborted"), { code: "ECONNRESET" });
+  };
+  await assert.rejects(election.run(work), { code: "ECONNRESET" });
+  assert.deepEqual([...leads, election.isLeader], [false, true, false]);
+});
+
+test("a timeout on a silent connection ends only the term", async (t) => {
+  const { server, election } = await isolatedCandidate(t, { renewSession: true });
+  let count = 0;
+  const work = async (term) => {
+    if (++count > 1) return count;
+    await server.pauseLink();
+    term.lost().then(() => server.restoreLink());
+    const limit = AbortSignal.timeout(1500);
+    await Promise.race([write(term), once(limit, "abort")]);
+    limit.throwIfAborted();
+  };
+  assert.equal(await election.run(work), 2);
+});
+
 test("a stop absorbs a cancellation, but not a rejected write", async (t) => {
   const { client, election, path } = await candidate(t);
   const afterStop = (react) => {

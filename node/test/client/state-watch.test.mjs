@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter, on } from "node:events";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   Client,
   deleteTree,
@@ -79,6 +80,31 @@ test("a slow listener skips states and never overlaps", async (t) => {
   resume();
   while ((await states.next())[0] !== "19");
   assert.ok(listener.mock.callCount() < 20);
+});
+
+test("wait and the end of a block both wait for the listener", async (t) => {
+  const client = await connect(t);
+  const path = await room(client);
+  const started = recorder();
+  const finished = [];
+  const listener = async (data) => {
+    if (data.length > 0) {
+      await client.sync(path);
+      // From inside the listener, this must not wait.
+      await watch[Symbol.asyncDispose]();
+      started();
+    }
+    await sleep(100);
+    finished.push(`${data}`);
+  };
+  const errors = [];
+  client.on("log", ({ message }) => message.includes(path) && errors.push(message));
+  const watch = await watchData(client, path, listener, { wait: true });
+  assert.deepEqual(finished, [""]);
+  await Promise.all([client.set(path, "new"), started.next()]);
+  await watch[Symbol.asyncDispose]();
+  assert.deepEqual(finished, ["", "new"]);
+  assert.deepEqual(errors, []);
 });
 
 test("a listener can throw and close its watch", async (t) => {

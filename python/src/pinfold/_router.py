@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from typing import Any
+from weakref import WeakValueDictionary
 
 from . import _native
 from ._client.context import InContext
 from ._client.coroutines import TaskStarter, warn_if_async
 from ._vocabulary import (
     AuthFailedError,
+    CallTimeoutError,
     ClosedError,
     ClosingError,
     EventKind,
@@ -63,6 +65,21 @@ class _WhileOpen:
         return repr(self._callback)
 
 
+class _Identity:
+    """Stands for the equal callbacks of one path and kind, for as long as any of them is set."""
+
+    __slots__ = ("__weakref__", "first_ticket")
+
+    def __init__(self, first_ticket: int) -> None:
+        self.first_ticket = first_ticket
+
+
+class _OneShot(_WhileOpen):
+    """The callback of a one-shot watch."""
+
+    identity: _Identity
+
+
 class _Follower:
     """The receiver of a recipe's events, and the events that wait for their turn."""
 
@@ -108,7 +125,8 @@ class Router:
         self._run = run
         self._settle = settle
         self._receivers: dict[int, Callable[[bool, Any], object]] = {}
-        self._once: dict[int, Callback] = {}
+        self._once: dict[int, _OneShot] = {}
+        self._identities: WeakValueDictionary[object, _Identity] = WeakValueDictionary()
         self._lasting: dict[int, Callback] = {}
         # Who hears of a recipe, and what ends with the client.
         self._recipes: dict[int, _Follower] = {}
@@ -153,12 +171,35 @@ class Router:
         """Like :meth:`checked`, for a watch callback, which is skipped once the client closes."""
         return _WhileOpen(self._native, self.checked(callback))
 
-    def arm(self, ticket: int, callback: Callback, lasting: bool = False) -> None:
-        """Registers a watch, before its operation leaves under this ticket."""
+    def arm(
+        self, ticket: int, op: _native.Op, callback: Callback, lasting: bool = False
+    ) -> _native.Op:
+        """Registers the watch of ``op``, and returns the operation to submit under this ticket."""
         if lasting:
             self._lasting[ticket] = callback
-        else:
-            self._once[ticket] = self.watcher(callback)
+            return op
+        self._forget_replaced()
+        watch = _OneShot(self._native, self.checked(callback))
+        identity = _Identity(ticket)
+        try:
+            identity = self._identities.setdefault((op.watch_target(), callback), identity)
+        except TypeError:
+            # The callback is not hashable.
+            identity = self._identities.setdefault((op.watch_target(), id(callback)), identity)
+        watch.identity = identity
+        self._once[ticket] = watch
+        return op.with_watcher(identity.first_ticket)
+
+    def _forget_replaced(self) -> None:
+        for ticket in self._native.take_replaced_watches():
+            self._once.pop(ticket, None)
+
+    def disarm_after(self, ticket: int, error: BaseException) -> None:
+        """Forgets the watch of a call that has raised, unless it may yet replace an equal one."""
+        watch = self._once.get(ticket)
+        may_succeed = isinstance(error, CallTimeoutError) or not isinstance(error, Error)
+        if not may_succeed or watch is None or watch.identity.first_ticket == ticket:
+            self.disarm(ticket)
 
     def disarm(self, ticket: int) -> None:
         """Forgets a watch or a recipe: its operation failed, or it was removed."""
@@ -232,6 +273,7 @@ class Router:
 
     def _watch(self, number: int, value: tuple[str, str, int]) -> None:
         event = WatchEvent(_EVENT_KINDS[value[0]], value[1], value[2])
+        self._forget_replaced()
         callback = self._once.pop(number, None) or self._lasting.get(number)
         if event.kind in REMOVALS:
             self.disarm(number)

@@ -136,13 +136,13 @@ class Client(Session):
         if watch is not None:
             is_lasting = ticket != 0
             ticket = ticket or self._native.reserve()
-            self._router.arm(ticket, watch, is_lasting)
+            op = self._router.arm(ticket, op, watch, is_lasting)
             self._listen()
         try:
             value = self._dispatcher.call(op, ticket, timeout, abandon, backlog)
-        except BaseException:
+        except BaseException as error:
             if watch is not None:
-                self._router.disarm(ticket)
+                self._router.disarm_after(ticket, error)
             raise
         return value if convert is None else convert(value)
 

@@ -7,9 +7,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from ._client.callback_thread import wait_in_callback
+from ._client.limit import LATE, seconds
 from ._client.signatures import tell_types
 from ._operations import Operations
-from ._vocabulary import InFlightFullError
+from ._vocabulary import CallTimeoutError, InFlightFullError, Outcome
 
 if TYPE_CHECKING:
     from . import _native
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 
 _PAUSE = 0.001
 """Seconds between two looks whether a full window has room."""
+_SIGNAL_CHECK_SECONDS = 0.1
 
 
 class Answer:
@@ -40,13 +42,25 @@ class Answer:
         self._error: Exception | None = None
         self._value: Any = None
 
+    def done(self) -> bool:
+        """Returns ``True`` if :meth:`result` would not wait."""
+        call = self._call
+        return call is None or call.wait(0) or self._call is None
+
     def result(self, timeout: float | None = None) -> Any:
-        """Waits for what the operation returns, or raises what it fails with; each time the same.
-        After ``timeout`` seconds, or those that the operation was given, that is
-        :class:`CallTimeoutError`. To be asked by one thread."""
+        """Waits for the operation, and returns its result or raises its error.
+
+        Raises :class:`CallTimeoutError` after ``timeout`` seconds, or by default after those that
+        the operation was given. The operation continues, and a later call waits for it again. Only
+        one thread may wait at a time.
+        """
         if self._call is not None:
+            limit = seconds(self._timeout if timeout is None else timeout)
+            if limit is not None and not _wait(self._call, limit):
+                self._call.report_timeout()
+                raise CallTimeoutError(LATE, outcome=Outcome.MAYBE_APPLIED.value)
             try:
-                value = self._answer(self._call, self._timeout if timeout is None else timeout)
+                value = self._answer(self._call)
                 self._value = value if self._convert is None else self._convert(value)
             except Exception as error:
                 self._error = error
@@ -55,13 +69,23 @@ class Answer:
             raise self._error
         return self._value
 
-    def _answer(self, call: _native.Call, timeout: float | None) -> Any:
+    def _answer(self, call: _native.Call) -> Any:
         try:
-            return call.answer(wait_in_callback(call.wait, timeout))
+            return call.answer(wait_in_callback(call.wait, None))
         except Exception:
             if self._disarm is not None:
                 self._disarm()
             raise
+
+
+def _wait(call: _native.Call, limit: float) -> bool:
+    """Returns whether ``call`` completes within ``limit`` seconds, and leaves it pending if not."""
+    deadline = time.monotonic() + limit
+    wait_in_callback(call.wait, limit)
+    while (left := deadline - time.monotonic()) > 0:
+        if call.wait(min(left, _SIGNAL_CHECK_SECONDS)):
+            return True
+    return call.wait(0)
 
 
 class Pipeline(Operations):
@@ -92,7 +116,7 @@ class Pipeline(Operations):
         ticket = client._native.reserve()
         if watch is None:
             return Answer(self._begin(ticket, op), convert, timeout=timeout)
-        client._router.arm(ticket, watch)
+        op = client._router.arm(ticket, op, watch)
         client._listen()
         try:
             call = self._begin(ticket, op)

@@ -183,9 +183,7 @@ class _RecipeStream(Stream[Any], _recipes.Followed):
         return self
 
     def __exit__(self, *_: object) -> None:
-        # What has ended by itself needs no end.
-        with suppress(*STOPPED):
-            self.close()
+        self._exit_block()
 
 
 class Observer(_RecipeStream, _recipes.Observer):
@@ -206,7 +204,8 @@ class LeaderElection(_recipes.LeaderElection):
         """Calls ``work(term)`` on the calling thread each time that this client is elected.
 
         ``work`` must return once ``term.held`` is false. This method then campaigns again, as it
-        does if ``work`` raises because the term or the connection was lost.
+        does if ``work`` raises because the term or the connection was lost, or because
+        a request has timed out.
 
         If ``work`` returns or raises another error while it leads, this method resigns, and returns
         the value or raises the error. After :meth:`stop`, it notifies ``work`` as for a loss, waits
@@ -215,7 +214,8 @@ class LeaderElection(_recipes.LeaderElection):
 
         :param data: The data that identifies this candidate to other clients.
         :param stop_on_signals: Whether SIGINT and SIGTERM stop this call, which must then run on
-            the main thread. A second signal raises ``KeyboardInterrupt``.
+            the main thread. After resigning, it calls the application's own handler. A signal that
+            comes over a second after the first raises ``KeyboardInterrupt``.
         :raises SessionExpiredError: If the session expires on a client without ``renew_session``.
         """
         with (
@@ -356,7 +356,10 @@ def tree_cache(
 
 
 class StateWatch(_recipes.StateWatch):
-    """A running :func:`watch_data` or :func:`watch_children`. ``with`` closes it on exit."""
+    """A running :func:`watch_data` or :func:`watch_children`. ``with`` closes it on exit.
+
+    The end of the block also waits for a running callback, for up to 10 seconds.
+    """
 
     def close(self, timeout: float | None = None) -> None:
         """Stops the watch, unless it has ended. A running callback is not waited for."""
@@ -375,7 +378,7 @@ class StateWatch(_recipes.StateWatch):
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.close()
+        self._exit_block()
 
 
 def watch_data(
@@ -385,20 +388,23 @@ def watch_data(
     *,
     on_error: OnError = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> Any:
     """Calls ``callback(data, stat)`` with a znode's current state, and again after each change.
 
     Both arguments are ``None`` while the znode does not exist. The watch can skip states, but
     always reaches the latest one, also after an outage or an expired session. Calls never overlap,
-    and their exceptions are logged. The first call can come after this function has returned.
+    and their exceptions are logged.
 
     Returns a :class:`StateWatch`, which runs until it or the client is closed.
 
     :param on_error: Receives the error if the watch cannot continue. By default, it is logged.
     :param timeout: The time limit for the first read, in seconds.
+    :param wait: Whether to return only after the first call has finished. In a callback of the
+        same client, this raises :class:`WouldDeadlockError`.
     """
     call = ("cache_watch_data", path)
-    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout)
+    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout, wait)
 
 
 def watch_children(
@@ -408,6 +414,7 @@ def watch_children(
     *,
     on_error: OnError = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> Any:
     """Calls ``callback(names)`` with a znode's sorted children, and again after each change.
 
@@ -415,7 +422,7 @@ def watch_children(
     the other arguments and the result.
     """
     call = ("cache_watch_children", path)
-    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout)
+    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout, wait)
 
 
 class PersistentNode(_RecipeStream, _recipes.PersistentNode):

@@ -277,6 +277,7 @@ def watch_data(
     *,
     on_error: Callable[[Error], object] | None = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> StateWatch: ...
 def watch_children(
     client: Client,
@@ -285,6 +286,7 @@ def watch_children(
     *,
     on_error: Callable[[Error], object] | None = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> StateWatch: ...
 
 def ensure_path(client: Client, path: str, timeout: float | None = None) -> None: ...

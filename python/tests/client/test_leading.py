@@ -260,6 +260,67 @@ async def test_a_signal_stops_run(flavour: Flavour, hosts: str) -> None:
     assert signal.getsignal(signal.SIGTERM) is previous
 
 
+async def test_a_repeated_signal_reaches_the_own_handler_once_after_resigning(
+    flavour: Flavour, hosts: str, rival: pinfold.Client
+) -> None:
+    def work(term: Any) -> Any:
+        signal.raise_signal(signal.SIGTERM)
+        signal.raise_signal(signal.SIGTERM)
+        return term.wait_lost()
+
+    leaders: list[object] = []
+    theirs = pinfold.LeaderElection(rival, "/election")
+    previous = signal.signal(signal.SIGTERM, lambda *_: leaders.append(theirs.leader()))
+    try:
+        async with flavour.open(hosts) as client:
+            election = flavour.module.LeaderElection(client, "/election")
+            await settle(election.run(work, stop_on_signals=True))
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+    assert leaders == [None]
+
+
+async def test_a_request_that_times_out_ends_only_the_term(
+    flavour: Flavour, server: pinfold.Server, caplog: pytest.LogCaptureFixture
+) -> None:
+    leads: list[bool] = []
+
+    async def work(_: Any) -> None:
+        leads.append(election.is_leader)
+        if len(leads) > 1:
+            await settle(lock.acquire(timeout=0.05))
+        server.pause_link()
+        try:
+            await settle(client.get("/", timeout=0.05))
+        finally:
+            server.restore_link()
+
+    async with flavour.open(server.address) as client:
+        lock = flavour.module.Lock(client, "/lock")
+        await settle(lock.acquire())
+        election = flavour.module.LeaderElection(client, "/election")
+        with pytest.raises(pinfold.CallTimeoutError):
+            await run(election, work)
+        assert leads[:2] == [True, True]
+        assert not election.is_leader
+        await eventually(lambda: "the work failed with TIMEOUT" in caplog.text)
+
+
+def test_aborted_io_is_absorbed_only_after_a_loss(rival: pinfold.Client) -> None:
+    terms: list[pinfold.Term] = []
+
+    def work(term: pinfold.Term) -> None:
+        terms.append(term)
+        if len(terms) == 1:
+            rival.delete(term.path)
+            term.wait_lost()
+        raise ConnectionResetError
+
+    with pytest.raises(ConnectionResetError):
+        pinfold.LeaderElection(rival, "/election").run(work)
+    assert len(terms) == 2
+
+
 def test_run_and_watches_work_under_gevent(hosts: str) -> None:
     script = """
     server = pinfold.Server().start()

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from conftest import Flavour, refused, settle
 from eventually import eventually
+from test_misuse import run as run_script
 
 import pinfold
 import pinfold.asyncio
@@ -71,6 +72,92 @@ async def test_a_slow_async_callback_skips_states_and_never_overlaps(hosts: str)
         resume.set()
         await eventually(lambda: values[-1] == b"19")
         assert len(values) < 20
+
+
+async def test_wait_returns_after_the_first_call(flavour: Flavour, hosts: str) -> None:
+    states: list[object] = []
+    async with flavour.open(hosts) as client:
+        for count, start in enumerate([flavour.module.watch_data, flavour.module.watch_children]):
+            await settle(start(client, "/", lambda *state: states.append(state), wait=True))
+            assert len(states) == count + 1
+
+
+def test_the_end_of_a_block_waits_for_the_callback(hosts: str) -> None:
+    started = threading.Event()
+    finished = threading.Event()
+
+    def on_children(_: object) -> None:
+        started.set()
+        finished.wait(0.2)
+        finished.set()
+
+    with pinfold.Client(hosts) as client:
+        with pinfold.watch_children(client, "/", on_children):
+            started.wait()
+        assert finished.is_set()
+
+
+async def test_the_end_of_a_block_outlasts_a_stop_but_not_its_own_callback(hosts: str) -> None:
+    steps: list[str] = []
+
+    async def work(_: object) -> None:
+        async def on_children(_: object) -> None:
+            async with watch:
+                steps.append("started")
+            await asyncio.sleep(0.1)
+            election.stop()
+            await asyncio.sleep(0.1)
+            steps.append("finished")
+
+        async with await pinfold.asyncio.watch_children(client, "/", on_children) as watch:
+            await eventually(lambda: steps)
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        election = pinfold.asyncio.LeaderElection(client, "/election")
+        await election.run(work)
+        assert steps == ["started", "finished"]
+
+
+@pytest.mark.parametrize("drops_in_callback", [True, False])
+async def test_a_state_comes_again_if_an_outage_has_failed_its_callback(
+    drops_in_callback: bool,
+) -> None:
+    calls: list[list[str]] = []
+
+    async def drop_connection() -> None:
+        server.cut_link()
+        await eventually(lambda: client.state is pinfold.SessionState.SUSPENDED)
+        server.restore_link()
+
+    async def on_children(names: list[str]) -> None:
+        calls.append(names)
+        if len(calls) == 1 and drops_in_callback:
+            await drop_connection()
+        elif len(calls) == 1:
+            server.pause_link()
+            await client.set("/", b"", timeout=0.05)
+
+    with pinfold.Server() as server:
+        async with pinfold.asyncio.Client(server.address) as client:
+            await pinfold.asyncio.watch_children(client, "/absent", on_children, wait=True)
+            if not drops_in_callback:
+                await drop_connection()
+            await eventually(lambda: calls == [[], []])
+
+
+def test_a_forked_child_warns_once_of_its_open_watches(hosts: str) -> None:
+    script = """
+    import os, sys, pinfold
+    with pinfold.Client(sys.argv[1]) as client:
+        watches = [pinfold.watch_children(client, "/", len, wait=True) for _ in range(2)]
+        for _ in range(2):
+            if os.fork() == 0:
+                os._exit(0)
+            os.wait()
+            for watch in watches:
+                watch.close()
+    """
+    assert run_script(script, hosts).stderr.count("does not run in this forked process") == 1
 
 
 async def test_async_callbacks_of_a_group_run_one_at_a_time(hosts: str) -> None:

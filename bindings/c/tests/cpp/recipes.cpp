@@ -122,6 +122,7 @@ static void test_run(pinfold::Client& client, pinfold::Client& other) {
     EXPECT(terms == 2 && !election.leader());
     try {
         election.run([&](const pinfold::Term& term) {
+            EXPECT(election.is_leader());
             election.stop();
             term.wait_lost();
             EXPECT(!term.holds() && election.leader()->data == "me");

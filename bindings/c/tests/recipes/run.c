@@ -59,6 +59,25 @@ static void only_an_unrelated_error_ends_the_run(void)
     EXPECT(terms == 4 && leader_token() == 0);
 }
 
+static pinfold_status_t time_out_once(void *count, const pinfold_term_t *term)
+{
+    EXPECT(pinfold_election_is_leader(client, "/run"));
+    EXPECT(!pinfold_election_is_leader(client, "/ru"));
+    if (++*(int *)count > 1)
+        return PINFOLD_OK;
+    EXPECT_OK(pinfold_server_pause_link(test_server, 0));
+    pinfold_status_t status = pinfold_client_set(term->client, "/status", "", 0, -1, 50, NULL);
+    EXPECT_OK(pinfold_server_restore_link(test_server, 0));
+    return status;
+}
+
+static void timeout_of_a_request_ends_only_the_term(void)
+{
+    int count = 0;
+    EXPECT_OK(pinfold_election_run(client, "/run", time_out_once, &count, NULL));
+    EXPECT(count == 2 && !pinfold_election_is_leader(client, "/run"));
+}
+
 static pinfold_status_t finish_step_after_signal(void *user_data, const pinfold_term_t *term)
 {
     (void)user_data;
@@ -192,6 +211,7 @@ int main(void)
     tally_init(&logged);
     create_node(rival, "/status", "");
     only_an_unrelated_error_ends_the_run();
+    timeout_of_a_request_ends_only_the_term();
     signal_resigns_after_the_step_on_any_thread();
     stop_ends_one_run_that_does_not_lead();
     bad_input_is_rejected();

@@ -3,13 +3,13 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use pinfold_client as core;
-use pinfold_recipes::internal::{self, OnExpiredClient};
+use pinfold_recipes::internal::{self, Losses, OnExpiredClient};
 use pinfold_recipes::{ElectionLayout, Hold, Leader, LeaderElection, Leadership, Observer};
 use tokio::sync::{Mutex, watch};
 
 use super::lock::{Held, Resource, participants};
-use super::running::Recipe;
-use super::{Recipes, not_implemented};
+use super::running::{Recipe, Running};
+use super::{Recipes, lock, not_implemented};
 use crate::argument::RecipeCall;
 use crate::value::{Field, Record};
 use crate::{Error, RecipeEvent, RecipeEventKind, Value};
@@ -17,6 +17,8 @@ use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 /// A candidate that campaigns repeatedly, holding at most one term of leadership at a time.
 struct Terms {
     terms: Mutex<pinfold_recipes::Terms>,
+    /// Set if the candidate belongs to a call of `run`.
+    losses: Option<Mutex<Losses>>,
     /// The handle of the most recent term, or 0 before the first term.
     latest: AtomicU64,
     is_stopping: watch::Sender<bool>,
@@ -79,7 +81,11 @@ impl Recipes {
                     if verb == "run" { OnExpiredClient::Fail } else { OnExpiredClient::Warn };
                 let terms = internal::terms(&self.candidate(&mut call), call.bytes("data"), policy);
                 let (latest, is_stopping) = (AtomicU64::new(0), watch::Sender::new(false));
-                self.register(ticket, Terms { terms: Mutex::new(terms), latest, is_stopping });
+                let losses = (verb == "run").then(Mutex::default);
+                self.register(
+                    ticket,
+                    Terms { terms: Mutex::new(terms), losses, latest, is_stopping },
+                );
                 Ok(Value::Recipe(ticket))
             }
             "next_term" => {
@@ -136,10 +142,16 @@ impl Recipes {
         let mut campaigns = terms.terms.lock().await;
         self.resign(terms).await;
         let mut is_stopping = terms.is_stopping.subscribe();
+        let campaign = async {
+            match &terms.losses {
+                Some(losses) => losses.lock().await.next_term(&mut campaigns).await,
+                None => campaigns.next().await,
+            }
+        };
         let leadership = tokio::select! {
             biased;
             _ = is_stopping.wait_for(|is_stopping| *is_stopping) => return Ok(Value::Null),
-            leadership = campaigns.next() => leadership?,
+            leadership = campaign => leadership?,
         };
         terms.latest.store(ticket, Ordering::Release);
         Ok(self.register_leadership(ticket, leadership))
@@ -168,6 +180,14 @@ impl Recipes {
             self.emit(term, RecipeEvent { reason: internal::DISMISSED.to_owned(), ..lost });
         }
         Ok(Value::Done)
+    }
+
+    /// Returns `true` if any term of the election at `path` is held.
+    pub(crate) fn is_leader(&self, path: &str) -> bool {
+        let running = lock(&self.running);
+        let mut holds =
+            running.values().filter_map(|recipe| recipe.as_any().downcast_ref::<Running<Held>>());
+        holds.any(|hold| hold.try_inspect(|held| held.leads(path)) == Some(true))
     }
 
     /// Calls `inspect` on a term. Returns `None` if the term has ended.

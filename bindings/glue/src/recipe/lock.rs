@@ -48,6 +48,13 @@ impl Held {
         matches!(self.resource, Resource::Item(_))
     }
 
+    /// Returns `true` if this is a term of the election at `path`, and is still held.
+    pub(super) fn leads(&self, path: &str) -> bool {
+        self.loss_event == RecipeEventKind::LeadershipLost
+            && self.resource.path().rsplit_once('/').is_some_and(|(parent, _)| parent == path)
+            && self.resource.is_held()
+    }
+
     pub(super) fn record(&self, recipe: u64) -> Value {
         let mut fields = vec![
             ("recipe", Field::Handle(recipe)),

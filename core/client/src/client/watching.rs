@@ -9,8 +9,25 @@ use tokio::sync::oneshot;
 use super::convert::{to_children, to_data, to_exists};
 use crate::shared::{Call, Completion};
 use crate::watches::channel::event_channel;
+use crate::watches::watcher::Watcher;
 use crate::watches::{Target, WatchKey};
 use crate::{Client, Error, Pending, Request, Response, Watch};
+
+/// Submits a request like [`Client::submit`], or like [`Client::submit_in_turn`] if `in_turn` is
+/// set. `watcher` identifies the callback of a one-shot watch.
+///
+/// # Errors
+/// Returns the same errors as [`Client::submit`].
+pub fn submit_with_watcher(
+    client: &Client,
+    ticket: u64,
+    request: Request,
+    watcher: Option<Watcher>,
+    in_turn: bool,
+) -> Result<(), Error> {
+    let call = client.sink_call(ticket, request, watcher.map(Box::new))?;
+    if in_turn { client.shared().submit_in_turn(call) } else { client.shared().submit(call) }
+}
 
 impl Client {
     /// Returns the node's [`Stat`] like [`Client::exists`], and sets a one-shot watch. The watch is

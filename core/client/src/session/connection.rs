@@ -211,6 +211,8 @@ impl Session {
                 self.send_calls(connection);
             }
             connection.flush()?;
+            let oldest_request = connection.in_flight.front().map(|pending| pending.sent_at);
+            shared.clock.set_unanswered_since(oldest_request.or(connection.pings.front().copied()));
             let accepts_calls =
                 connection.out.len() < WRITE_HIGH_WATER && !connection.emulated.is_loading();
             shared.flush();
@@ -278,6 +280,7 @@ impl Session {
         pending.is_close = request == Request::Close;
         pending.lost_connections = lost_connections;
         pending.outlives_session = call.outlives_session;
+        pending.ignores_chroot = call.ignores_chroot;
         pending.extension = extension;
         match remove {
             Some(key) => self.send_removal(connection, &mut pending, key),
@@ -320,7 +323,8 @@ impl Session {
             if !server_version.has_independent_watches() {
                 pending.created = NewNode::all_of(&request);
             }
-            let (chroot, out) = (&self.shared.config.hosts.chroot, &mut connection.out);
+            let chroot = if pending.ignores_chroot { "" } else { &self.shared.config.hosts.chroot };
+            let out = &mut connection.out;
             let request = adapted.as_ref().unwrap_or(&request);
             pending.kind = match (&pending.extension, request) {
                 (Some(it), Request::GetChildren { path, .. } | Request::Exists { path, .. }) => {

@@ -49,6 +49,8 @@ pub(crate) struct PendingRequest {
     pub(crate) lost_connections: u8,
     /// The value of [`Call::outlives_session`], for a read that has to be sent again.
     pub(crate) outlives_session: bool,
+    /// The value of [`Call::ignores_chroot`].
+    pub(crate) ignores_chroot: bool,
 }
 
 impl PendingRequest {
@@ -75,6 +77,7 @@ impl PendingRequest {
             sent_at: now,
             lost_connections: 0,
             outlives_session: false,
+            ignores_chroot: false,
         }
     }
 

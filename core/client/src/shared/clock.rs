@@ -19,6 +19,9 @@ pub(crate) struct SessionClock {
     /// The time at which the client sent its most recently answered request, in microseconds after
     /// `base`. This includes the suspensions of the machine before that request.
     last_contact_us: AtomicU64,
+    /// The time at which the client sent its oldest unanswered request, in microseconds after
+    /// `base`, or `u64::MAX` if there is none.
+    unanswered_since_us: AtomicU64,
     sleep_clock: SleepClock,
     /// The value of `sleep_clock` at `base`.
     base_sleep_us: i64,
@@ -36,6 +39,7 @@ impl SessionClock {
             timeout_ms: AtomicU32::new(saturating_millis(timeout)),
             base: Instant::now(),
             last_contact_us: AtomicU64::new(0),
+            unanswered_since_us: AtomicU64::new(u64::MAX),
             sleep_clock,
             base_sleep_us: sleep_clock(),
             known_sleep_us: AtomicU64::new(0),
@@ -60,6 +64,18 @@ impl SessionClock {
             self.awake_since_us.store(self.micros_until(now), Ordering::Relaxed);
         }
         now
+    }
+
+    /// Records when the oldest unanswered request was sent.
+    pub(crate) fn set_unanswered_since(&self, sent_at: Option<Instant>) {
+        let sent_us = sent_at.map_or(u64::MAX, |sent_at| self.micros_until(sent_at));
+        self.unanswered_since_us.store(sent_us, Ordering::Relaxed);
+    }
+
+    /// Returns the age of the oldest unanswered request, or zero if there is none.
+    pub(crate) fn unanswered_for(&self) -> Duration {
+        let sent_us = self.unanswered_since_us.load(Ordering::Relaxed);
+        Duration::from_micros(self.micros_until(Instant::now()).saturating_sub(sent_us))
     }
 
     /// Records that a server answered a request that was sent at `sent_at`.

@@ -29,6 +29,10 @@ pub(crate) struct Call {
     pub(crate) lost_connections: u8,
     /// Whether the call moves to the next session if this one expires before the call is sent.
     pub(crate) outlives_session: bool,
+    /// Whether the call was made in an earlier session.
+    pub(crate) has_moved: bool,
+    /// Whether the path of this write is sent without the chroot.
+    pub(crate) ignores_chroot: bool,
 }
 
 impl Call {
@@ -42,6 +46,8 @@ impl Call {
             queued_at: None,
             lost_connections: 0,
             outlives_session: false,
+            has_moved: false,
+            ignores_chroot: false,
         }
     }
 
@@ -224,9 +230,29 @@ impl CallQueue {
     /// Moves the previous session's calls to the front of this queue, and restarts their timeouts.
     pub(crate) fn take_over(&self, mut calls: Vec<Call>) {
         let now = Instant::now();
-        calls.iter_mut().for_each(|call| call.queued_at = Some(now));
+        for call in &mut calls {
+            call.queued_at = Some(now);
+            call.has_moved = true;
+        }
         self.in_flight.fetch_add(calls.len(), Ordering::Relaxed);
         self.put_back(calls);
+    }
+
+    /// Keeps the queued write with this ticket from moving to another session. If it has already
+    /// moved, removes and returns it.
+    pub(crate) fn bind_write(&self, ticket: u64) -> Option<Call> {
+        let mut queue = self.lock();
+        let index = queue.calls.iter().position(|call| {
+            matches!(call.completion, Completion::Sink(own) if own == ticket)
+                && call.request.is_write()
+        })?;
+        queue.calls[index].outlives_session = false;
+        queue.calls[index].has_moved.then(|| queue.calls.remove(index))
+    }
+
+    /// Returns `true` if any accepted call has not completed.
+    pub(crate) fn has_pending_calls(&self) -> bool {
+        self.in_flight.load(Ordering::Relaxed) > 0
     }
 
     /// Removes the calls that have timed out while waiting for the first connection. A call times

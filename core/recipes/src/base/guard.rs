@@ -120,6 +120,11 @@ impl Guard {
         }
     }
 
+    /// Returns a receiver of the reason of a loss, which keeps it after the guard has been dropped.
+    pub(crate) fn loss(&self) -> watch::Receiver<Option<String>> {
+        self.lost.clone()
+    }
+
     /// Stops monitoring. Call this before releasing the znode, so that the release is not reported
     /// as a loss.
     pub(crate) fn stop(&self) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::internal::ensure_chroot;
 use pinfold_client::{Acl, Client, CreateMode, Created, Error, ErrorCode, MultiOp, Stat};
 
 /// Converts a `NO_NODE` error to `Ok(None)`.
@@ -78,10 +79,11 @@ pub(crate) async fn ensure_znodes(client: &Client, paths: &[impl AsRef<str>]) ->
     Ok(())
 }
 
-/// Creates `path` and its ancestors as empty persistent znodes, unless they already exist.
+/// Creates `path` and its ancestors as empty persistent znodes, unless they already exist. The
+/// ancestors include the chroot.
 pub(crate) async fn create_path(client: &Client, path: &str) -> Result<(), Error> {
     if path == "/" {
-        return Ok(());
+        return ensure_chroot(client).await;
     }
     // Check first whether the path exists, as it usually does. One read is cheaper than sending a
     // failing create request for each path component.
@@ -90,7 +92,14 @@ pub(crate) async fn create_path(client: &Client, path: &str) -> Result<(), Error
     }
     let ends = path.char_indices().skip(1).filter(|(_, c)| *c == '/').map(|(index, _)| index);
     for end in ends.chain([path.len()]) {
-        ensure_znodes(client, &[&path[..end]]).await?;
+        let ancestor = &path[..end];
+        match ensure_znodes(client, &[ancestor]).await {
+            Err(error) if error.is(NoNode) && parent(ancestor) == "/" => {
+                ensure_chroot(client).await?;
+                ensure_znodes(client, &[ancestor]).await?;
+            }
+            created => created?,
+        }
     }
     Ok(())
 }

@@ -13,9 +13,7 @@
 //! is created and deleted during a disconnect is not reported, and changes that arrive faster than
 //! the application consumes them are merged into one event.
 
-mod root_watch;
 mod updater;
-pub(crate) mod view;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,7 +27,6 @@ use tokio::task::JoinHandle;
 use crate::base::retry::Backoff;
 use crate::base::session::{invalid_argument, log_stopped};
 use crate::base::znode::poll_stat;
-use root_watch::{Part, follow_root};
 use updater::Updater;
 
 /// The number of extra pending events that the cache allows before pruning obsolete events.
@@ -51,15 +48,6 @@ type Version = (i64, i64, i64);
 
 fn version(stat: &Stat) -> Version {
     (stat.czxid, stat.mzxid, stat.mtime)
-}
-
-/// What a cache copies.
-#[derive(Clone, Copy)]
-enum Scope {
-    /// A znode and its descendants, down to an optional depth.
-    Subtree(Option<usize>),
-    /// One part of one znode.
-    Root(Part),
 }
 
 /// A change reported by a [`TreeCache`].
@@ -107,14 +95,10 @@ impl TreeCache {
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if `path` is not a valid znode path.
     pub fn start(client: Client, path: &str, max_depth: Option<usize>) -> Result<TreeCache, Error> {
-        TreeCache::with_scope(&client, path, Scope::Subtree(max_depth))
-    }
-
-    fn with_scope(client: &Client, path: &str, scope: Scope) -> Result<TreeCache, Error> {
         pinfold_client::path::validate(path)
             .map_err(|error| invalid_argument(format!("cannot cache {path:?}: {error}")))?;
         let shared = Arc::new(Shared::default());
-        let update = keep_current(client.living(), path.to_owned(), scope, Arc::clone(&shared));
+        let update = keep_current(client.living(), path.to_owned(), max_depth, Arc::clone(&shared));
         Ok(TreeCache { shared, task: tokio::spawn(update) })
     }
 
@@ -180,19 +164,19 @@ pub async fn wait_until_loaded(cache: &TreeCache, client: &Client) -> Result<(),
 }
 
 /// Updates a cache in one session after another, until an error stops it.
-async fn keep_current(mut client: Client, root: String, scope: Scope, shared: Arc<Shared>) {
+async fn keep_current(
+    mut client: Client,
+    root: String,
+    max_depth: Option<usize>,
+    shared: Arc<Shared>,
+) {
     let mut backoff = Backoff::with_max_delay(Duration::from_millis(400));
     let error = loop {
-        let Err(error) = match scope {
-            Scope::Subtree(max_depth) => {
-                let updater = Updater::new(client.clone(), &root, max_depth, Arc::clone(&shared));
-                tokio::select! {
-                    biased;
-                    failed = updater.run() => failed,
-                    Err(denied) = poll_stat(&client, &root, |_| false) => Err(denied),
-                }
-            }
-            Scope::Root(part) => follow_root(&client, &root, part, &shared).await,
+        let updater = Updater::new(client.clone(), &root, max_depth, Arc::clone(&shared));
+        let Err(error) = tokio::select! {
+            biased;
+            failed = updater.run() => failed,
+            Err(denied) = poll_stat(&client, &root, |_| false) => Err(denied),
         };
         match backoff.retry_across_sessions(&mut client, error).await {
             Ok(false) => {}
@@ -299,13 +283,6 @@ impl Shared {
         }
         state.enqueue(path);
         drop(state);
-        self.changed.notify_one();
-    }
-
-    /// Stores the names of a znode's children, without the children themselves.
-    fn put_names(&self, path: &str, names: Vec<String>) {
-        let names = BTreeSet::from_iter(names);
-        self.state().children.insert(path.to_owned(), names);
         self.changed.notify_one();
     }
 

@@ -132,7 +132,7 @@ impl Counter {
                 && (conflicts >= MAX_CONFLICTS
                     || matches!(waiting.await, Ok(Some(stat)) if stat.num_children > 0))
             {
-                hold = Some(Lock::new(client, &line).acquire(Bytes::new()).await?);
+                hold = Some(Lock::for_ordering(client, &line).acquire(Bytes::new()).await?);
                 continue;
             }
             match self.try_update(&mut writer, number, stat.version).await? {

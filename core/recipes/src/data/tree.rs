@@ -91,7 +91,10 @@ async fn copy_subtree(multis: &mut Multis, from: &str, to: &str) -> Result<(), E
     let client = &multis.client.clone();
     let paths = subtree(client, from).await?;
     let nodes = read_all(client, paths, |path| read(client, path)).await?;
-    retry_on_disconnect(client, || create_path(client, parent(to))).await?;
+    // The root exists if the source does.
+    if parent(to) != "/" {
+        retry_on_disconnect(client, || create_path(client, parent(to))).await?;
+    }
     let (mut creates, mut counters) = (Vec::new(), Vec::new());
     for Node { path, data, acl, sequence } in nodes.into_iter().flatten() {
         let path = format!("{to}{}", &path[from.trim_end_matches('/').len()..]);

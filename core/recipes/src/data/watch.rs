@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::data::cache::CachedNode;
-use crate::data::cache::view::View;
+use crate::data::view::View;
 
 /// Calls `callback` with the znode at `path`, and again after every change of its data. The
 /// argument is `None` while the znode does not exist.
@@ -50,7 +50,7 @@ pub struct WatchHandle {
 }
 
 impl WatchHandle {
-    fn spawn<T: Clone + PartialEq + Send + Sync + 'static>(
+    fn spawn<T: Send + Sync + 'static>(
         mut view: View<T>,
         path: &str,
         mut callback: impl FnMut(T) + Send + 'static,

@@ -18,6 +18,7 @@
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::internal::BoundWrites;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, MultiResult, Stat};
 use tokio::runtime::Handle;
 
@@ -43,6 +44,8 @@ pub(crate) struct EphemeralClaim {
     /// The version of the znode, which is chosen at random and never changes.
     pub(crate) version: i32,
     czxid: Option<i64>,
+    /// Set from the acquisition until the znodes have been deleted.
+    pub(super) bound_writes: Option<BoundWrites>,
     withdrawn: bool,
     runtime: Handle,
 }
@@ -73,6 +76,7 @@ impl EphemeralClaim {
             version: u8::from_str_radix(&attempt[..1], 16).map_or(0, |digit| i32::from(digit % 8)),
             data: Bytes::from(format!("{owner}{attempt}")),
             czxid: None,
+            bound_writes: None,
             withdrawn: false,
             runtime: Handle::current(),
         };
@@ -209,6 +213,7 @@ impl Drop for EphemeralClaim {
             data: std::mem::take(&mut self.data),
             version: self.version,
             czxid: self.czxid,
+            bound_writes: self.bound_writes.take(),
             withdrawn: true,
             runtime: self.runtime.clone(),
         };

@@ -14,6 +14,7 @@
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
+use pinfold_client::internal::BoundWrites;
 use pinfold_client::{Client, Error, Stat, Watch};
 use tokio::runtime::Handle;
 
@@ -23,6 +24,7 @@ use crate::base::session::{
     ErrorClass, claim_lost, classify, has_ended, is_own_session, unique_id, wait_for_watch,
 };
 use crate::base::znode::none_if_missing;
+use crate::lock::layout_warnings::warn_of_foreign_contenders;
 use crate::lock::naming::{Mode, Naming, Ranked};
 use crate::lock::parent::Parent;
 use crate::lock::sequence;
@@ -104,6 +106,9 @@ pub(crate) struct Contender {
     initial_children: Option<(Vec<String>, Departures)>,
     /// The contender's position in the queue and the departures, as of the latest listing.
     last_seen: (usize, Departures),
+    /// Set from the acquisition until the znode has been deleted. That can be long after a loss,
+    /// which the holder's work may not have noticed.
+    pub(super) bound_writes: Option<BoundWrites>,
     withdrawn: bool,
     runtime: Handle,
 }
@@ -129,6 +134,7 @@ impl Contender {
             may_have_duplicates: true,
             initial_children: None,
             last_seen: Default::default(),
+            bound_writes: None,
             withdrawn: false,
             runtime: Handle::current(),
         };
@@ -298,6 +304,9 @@ impl Contender {
         departures: Departures,
     ) -> Result<Blocker, Error> {
         let ranked = self.naming.ranked(names);
+        if ranked.len() < names.len() {
+            warn_of_foreign_contenders(&self.client, &self.parent.path, self.naming, names);
+        }
         // This attempt can have duplicate znodes if we retried the create request. Use the znode
         // that is first in the queue, so that the contender never waits for its own duplicate.
         let position = ranked.iter().position(|other| other.name.starts_with(&self.name_prefix));
@@ -389,6 +398,7 @@ impl Drop for Contender {
             may_have_duplicates: self.may_have_duplicates,
             initial_children: None,
             last_seen: self.last_seen,
+            bound_writes: self.bound_writes.take(),
             withdrawn: true,
             runtime: self.runtime.clone(),
         };

@@ -15,6 +15,7 @@
 //! not first in the main queue, it leaves the main queue and continues to wait.
 
 use std::ops::Deref;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
@@ -24,7 +25,7 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::session::{invalid_argument, wait_for_connection};
 use crate::base::znode::none_if_missing;
 use crate::lock::contender::{Contender, Rule};
-use crate::lock::hold::Hold;
+use crate::lock::hold::{Hold, HoldStatus};
 use crate::lock::lock_queue::{LockQueue, Participant};
 use crate::lock::naming::{self, Mode, Naming};
 use crate::lock::observer::{Observer, observe};
@@ -38,6 +39,8 @@ const MAX_PRIORITY: u16 = 999;
 pub struct LeaderElection {
     pub(crate) queue: LockQueue,
     pub(crate) priority: Option<u16>,
+    /// The latest term of this handle and its clones.
+    pub(super) latest_term: Arc<Mutex<Option<HoldStatus>>>,
 }
 
 /// The naming scheme for candidate znodes. All programs in an election must use the same scheme.
@@ -79,7 +82,18 @@ pub struct Leader {
 impl LeaderElection {
     /// Creates a handle to the election at `path`. The znode is created by the first campaign.
     pub fn new(client: Client, path: &str) -> LeaderElection {
-        LeaderElection { queue: LockQueue::new(client, path, naming::ELECTION), priority: None }
+        LeaderElection::from_queue(LockQueue::new(client, path, naming::ELECTION))
+    }
+
+    pub(crate) fn from_queue(queue: LockQueue) -> LeaderElection {
+        LeaderElection { queue, priority: None, latest_term: Arc::default() }
+    }
+
+    /// Returns `true` while a term that was won through this handle or a clone of it is held. Like
+    /// [`Hold::is_held`], this reads the local clock and contacts no server.
+    pub fn is_leader(&self) -> bool {
+        let term = self.latest_term.lock().unwrap_or_else(PoisonError::into_inner);
+        term.as_ref().is_some_and(HoldStatus::is_held)
     }
 
     /// Sets the naming scheme, so that programs that use another library can join the same
@@ -122,10 +136,13 @@ impl LeaderElection {
     /// Returns the session's error if the session ends. In that case, campaign again in a new
     /// session, or use [`LeaderElection::terms`] to do so automatically.
     pub async fn campaign(&self, data: Bytes) -> Result<Leadership, Error> {
-        match self.priority {
-            Some(priority) => self.campaign_with_priority(priority, data).await,
-            None => self.queue.acquire(Mode::Exclusive, data).await.map(Leadership),
-        }
+        let term = match self.priority {
+            Some(priority) => self.campaign_with_priority(priority, data).await?,
+            None => Leadership(self.queue.acquire(Mode::Exclusive, data).await?),
+        };
+        *self.latest_term.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(HoldStatus::of(&term));
+        Ok(term)
     }
 
     async fn campaign_with_priority(

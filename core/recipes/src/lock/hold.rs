@@ -1,10 +1,11 @@
 //! The handle that represents an acquired lock, lease, claim or leadership.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::internal::bind_writes;
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -31,7 +32,9 @@ pub struct Hold {
     pub(crate) client: Client,
     path: String,
     token: i64,
-    pub(super) guard: Guard,
+    pub(super) guard: Arc<Guard>,
+    /// Why the leader's work has given up a term that was not lost.
+    pub(super) failure: Arc<OnceLock<String>>,
     /// Whether the holder was told to stop, although it keeps its znode.
     pub(super) is_dismissed: watch::Sender<bool>,
     /// The time of the first write after the dismissal.
@@ -45,10 +48,48 @@ enum Kind {
     Ephemeral(EphemeralClaim),
 }
 
+/// A view of a [`Hold`] that does not keep it from being released.
+#[derive(Debug)]
+pub(super) struct HoldStatus {
+    guard: Weak<Guard>,
+    is_dismissed: watch::Receiver<bool>,
+    loss: watch::Receiver<Option<String>>,
+    failure: Arc<OnceLock<String>>,
+}
+
+impl HoldStatus {
+    pub(super) fn of(hold: &Hold) -> HoldStatus {
+        HoldStatus {
+            guard: Arc::downgrade(&hold.guard),
+            is_dismissed: hold.is_dismissed.subscribe(),
+            loss: hold.guard.loss(),
+            failure: hold.failure.clone(),
+        }
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.guard.upgrade().is_some_and(|guard| guard.is_held()) && !*self.is_dismissed.borrow()
+    }
+
+    /// Returns why the hold has ended, unless it was released on purpose.
+    pub(super) fn loss(&self) -> Option<String> {
+        self.loss.borrow().clone().or_else(|| self.failure.get().cloned())
+    }
+}
+
 impl Hold {
     fn new(kind: Kind, client: Client, path: String, token: i64, guard: Guard) -> Hold {
         let (is_dismissed, finishing_since) = (watch::Sender::new(false), OnceLock::new());
-        Hold { kind, client, path, token, guard, is_dismissed, finishing_since }
+        Hold {
+            kind,
+            client,
+            path,
+            token,
+            guard: Arc::new(guard),
+            failure: Arc::default(),
+            is_dismissed,
+            finishing_since,
+        }
     }
 
     pub(crate) fn from_contender(contender: Contender) -> Hold {
@@ -59,7 +100,8 @@ impl Hold {
         Hold::new(Kind::Contender(contender), client, path, token, guard)
     }
 
-    pub(crate) fn from_claim(claim: EphemeralClaim) -> Hold {
+    pub(crate) fn from_claim(mut claim: EphemeralClaim) -> Hold {
+        claim.bound_writes = Some(bind_writes(&claim.client));
         let (client, path, token) = (claim.client.clone(), claim.path.clone(), claim.token());
         let guard = Guard::start_all(&client, vec![claim.fence.clone(), path.clone()], token);
         Hold::new(Kind::Ephemeral(claim), client, path, token, guard)
@@ -172,6 +214,8 @@ impl Hold {
     /// # Errors
     /// Returns an error if the session ends, which also releases the hold.
     pub async fn release(mut self) -> Result<(), Error> {
+        // A `HoldStatus` must see the end before a rival can.
+        self.is_dismissed.send_replace(true);
         self.guard.stop();
         match &mut self.kind {
             Kind::Contender(contender) => contender.withdraw().await,

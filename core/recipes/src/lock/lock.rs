@@ -47,6 +47,11 @@ impl Lock {
         Lock(LockQueue::new(client, path, naming::LOCK))
     }
 
+    /// Creates a lock that only orders the calls of a recipe, and protects no application's data.
+    pub(crate) fn for_ordering(client: Client, path: &str) -> Lock {
+        Lock(LockQueue { binds_writes: false, ..LockQueue::new(client, path, naming::LOCK) })
+    }
+
     /// Sets the naming scheme, so that the lock can be shared with programs that use another
     /// library.
     #[must_use]

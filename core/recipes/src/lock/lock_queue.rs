@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
+use pinfold_client::internal::bind_writes;
 use pinfold_client::{Client, Error};
 
 use crate::base::bulk::read_each;
 use crate::lock::contender::{Blocker, Contender, Rule};
 use crate::lock::hold::Hold;
-use crate::lock::naming::{Mode, Naming};
+use crate::lock::layout_warnings::warn_of_removal_under_kazoo;
+use crate::lock::naming::{KAZOO, Mode, Naming};
 use crate::lock::parent::{Parent, check_permits};
 
 /// A client that holds or is waiting for a lock, lease or leadership.
@@ -32,6 +34,8 @@ pub(crate) struct LockQueue {
     pub(crate) permits: Option<usize>,
     /// Whether the last contender to leave deletes the znode at `path`.
     pub(crate) removes_when_empty: bool,
+    /// Whether a hold binds the application's writes to its session.
+    pub(crate) binds_writes: bool,
 }
 
 impl LockQueue {
@@ -42,6 +46,7 @@ impl LockQueue {
             naming,
             permits: None,
             removes_when_empty: false,
+            binds_writes: true,
         }
     }
 
@@ -70,6 +75,9 @@ impl LockQueue {
     }
 
     async fn enter(&self, mode: Mode, data: Bytes) -> Result<Contender, Error> {
+        if self.removes_when_empty && self.naming == KAZOO {
+            warn_of_removal_under_kazoo(&self.client, &self.path);
+        }
         let rule = self.rule(mode == Mode::Shared);
         let parent = Parent::new(&self.path, self.removes_when_empty);
         let entered = Contender::enter(self.client.living(), parent, self.naming, mode, rule, data);
@@ -86,10 +94,11 @@ impl LockQueue {
         Ok(contender)
     }
 
-    async fn hold(&self, contender: Contender, data: Bytes) -> Result<Hold, Error> {
+    async fn hold(&self, mut contender: Contender, data: Bytes) -> Result<Hold, Error> {
         if self.permits.is_some() {
             contender.announce_lease(data).await?;
         }
+        contender.bound_writes = self.binds_writes.then(|| bind_writes(&contender.client));
         Ok(Hold::from_contender(contender))
     }
 

@@ -117,6 +117,11 @@ impl Naming {
         self.ranked(names).iter().all(has_tag)
     }
 
+    /// Returns `true` if `name` is that of a contender in this scheme.
+    pub(crate) fn matches(&self, name: &str) -> bool {
+        self.parse(name).is_some()
+    }
+
     fn parse<'a>(&self, name: &'a str) -> Option<Ranked<'a>> {
         let index = name.len().checked_sub(10)?;
         let (name_prefix, sequence) = (name.get(..index)?, name.get(index..)?);

@@ -5,17 +5,23 @@
 
 use std::future::pending;
 use std::pin::pin;
+use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{
     ConnectionLoss, NotReadOnly, OperationTimeout, RequestTimeout, SessionExpired, SessionMoved,
 };
-use pinfold_client::{Error, ErrorCode, ErrorKind, SessionState};
-use tokio::time::sleep;
+use pinfold_client::internal::is_stalled;
+use pinfold_client::{Client, Error, ErrorCode, ErrorKind, SessionState};
+use tokio::time::{Instant, sleep};
 
+use crate::base::retry::Backoff;
 use crate::lock::election::{LeaderElection, Leadership};
-use crate::lock::hold::{Hold, STOP_GRACE_PERIOD};
-use crate::lock::terms::{OnExpiredClient, terms};
+use crate::lock::hold::{Hold, HoldStatus, STOP_GRACE_PERIOD};
+use crate::lock::terms::{OnExpiredClient, Terms, terms};
+
+/// The length below which a lost term delays the next campaign.
+const SHORT_TERM: Duration = Duration::from_secs(1);
 
 impl LeaderElection {
     /// Calls `work` each time that this process is elected, until it returns while it leads. Then
@@ -23,7 +29,8 @@ impl LeaderElection {
     ///
     /// `work` must return promptly once [`Hold::is_held`] is `false` or [`Hold::lost`] completes.
     /// Its result is then discarded, and the process campaigns again. The process also resigns and
-    /// campaigns again if `work` fails because the connection was lost.
+    /// campaigns again if `work` fails because the connection was lost, or with `TIMEOUT` while the
+    /// server does not respond. Each loss is logged with its reason.
     ///
     /// ```no_run
     /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
@@ -67,11 +74,12 @@ impl LeaderElection {
     ) -> Result<Option<T>, Error> {
         let mut terms = terms(self, data.into(), OnExpiredClient::Fail);
         let (mut stop, mut is_stopping) = (pin!(stop), false);
+        let mut losses = Losses::default();
         while !is_stopping {
             let term = tokio::select! {
                 biased;
                 _ = &mut stop => break,
-                term = terms.next() => term?,
+                term = losses.next_term(&mut terms) => term?,
             };
             let dismiss_on_stop = async {
                 stop.as_mut().await;
@@ -86,7 +94,7 @@ impl LeaderElection {
             };
             let is_final = match &result {
                 Ok(_) => is_stopping || term.is_held(),
-                Err(error) => !ends_term(&term, error.code(), error.path()),
+                Err(error) => !ends_term(&term, &WorkError::from(error)),
             };
             resign(term.into()).await;
             if is_final {
@@ -97,9 +105,102 @@ impl LeaderElection {
     }
 }
 
-/// Returns `true` if an error of the leader's work only ends `term`, so that the process should
-/// campaign again. The error has this `code` and `path`.
-pub fn ends_term(term: &Hold, code: i32, path: Option<&str>) -> bool {
+/// Logs each term that a run loses, and slows down a run whose terms keep failing at once.
+#[derive(Debug)]
+pub struct Losses {
+    latest: Option<LatestTerm>,
+    backoff: Backoff,
+}
+
+#[derive(Debug)]
+struct LatestTerm {
+    status: HoldStatus,
+    client: Client,
+    path: String,
+    started_at: Instant,
+}
+
+impl Default for Losses {
+    fn default() -> Losses {
+        Losses { latest: None, backoff: Backoff::new() }
+    }
+}
+
+impl Losses {
+    /// Accounts for the previous term, and then waits like [`Terms::next`].
+    ///
+    /// # Errors
+    /// Returns the errors of [`Terms::next`].
+    pub async fn next_term(&mut self, terms: &mut Terms) -> Result<Leadership, Error> {
+        if let Some(term) = self.latest.take()
+            && let Some(reason) = term.loss()
+        {
+            tracing::warn!(path = term.path, reason, "lost the leadership");
+            if term.started_at.elapsed() < SHORT_TERM {
+                self.backoff.wait().await;
+            } else {
+                self.backoff.reset();
+            }
+        }
+        let term = terms.next().await?;
+        self.latest = Some(LatestTerm {
+            status: HoldStatus::of(&term),
+            client: term.client.clone(),
+            path: term.path().to_owned(),
+            started_at: Instant::now(),
+        });
+        Ok(term)
+    }
+}
+
+impl LatestTerm {
+    fn loss(&self) -> Option<String> {
+        match self.client.state() {
+            SessionState::Closed => None,
+            // The work can notice an expiry and return before the guard has recorded it.
+            SessionState::Expired => Some("the session has expired".to_owned()),
+            _ => self.status.loss(),
+        }
+    }
+}
+
+/// An error with which a leader's work has failed.
+#[derive(Debug)]
+pub struct WorkError<'a> {
+    /// The error's code.
+    pub code: i32,
+    /// The name of the code.
+    pub name: &'a str,
+    /// The path of the failed call.
+    pub path: Option<&'a str>,
+    /// Whether a request to a server is known to have timed out during the term. A wait for other
+    /// clients, such as for a lock, fails with the same code but is no sign of an outage.
+    pub has_request_timed_out: bool,
+}
+
+impl<'a> From<&'a Error> for WorkError<'a> {
+    fn from(error: &'a Error) -> WorkError<'a> {
+        WorkError {
+            code: error.code(),
+            name: error.name(),
+            path: error.path(),
+            has_request_timed_out: false,
+        }
+    }
+}
+
+/// Returns `true` if `error` only ends `term`, so that the process should campaign again. In that
+/// case, it records the error for the log.
+pub fn ends_term(term: &Hold, error: &WorkError<'_>) -> bool {
+    let ends_term = is_caused_by_outage_or_stop(term, error);
+    if ends_term {
+        term.failure.get_or_init(|| format!("the work failed with {}", error.name));
+    }
+    ends_term
+}
+
+fn is_caused_by_outage_or_stop(term: &Hold, error: &WorkError<'_>) -> bool {
+    let WorkError { code, path, has_request_timed_out, .. } = *error;
     let client = &term.client;
     match ErrorCode::from_i32(code) {
         _ if !term.guard.is_held() => true,
@@ -110,7 +211,7 @@ pub fn ends_term(term: &Hold, code: i32, path: Option<&str>) -> bool {
         Some(SessionExpired) => client.living() != *client,
         // A stop can cancel the work's calls, but cannot make a server reject one.
         None if !term.is_held() => true,
-        _ if code == ErrorKind::Timeout.code() => client.state() != SessionState::Connected,
+        _ if code == ErrorKind::Timeout.code() => has_request_timed_out || is_stalled(client),
         _ if code == ErrorKind::ClaimLost.code() => path == Some(term.path()),
         _ => code == ErrorKind::NotConnected.code(),
     }

@@ -291,6 +291,8 @@ async fn take_first(items: &Items) -> Result<Option<TakenItem>, Error> {
                     tracing::warn!(path = item.path, "skipping a queue item that has children");
                     break;
                 }
+                // The failure can concern the marker under the queue's sibling znode.
+                Err(error) if error.path().is_some() => return Err(error),
                 Err(error) => return Err(error.with_path(item.path)),
             }
         }

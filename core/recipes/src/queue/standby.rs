@@ -27,7 +27,7 @@ where
         if let Some(item) = attempt().await? {
             return Ok(item);
         }
-        let lock = Lock::new(items.client.clone(), &format!("{}/line", items.handles));
+        let lock = Lock::for_ordering(items.client.clone(), &format!("{}/line", items.handles));
         let hold = lock.acquire(Bytes::new());
         tokio::pin!(hold);
         let hold = loop {

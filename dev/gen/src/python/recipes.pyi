@@ -234,6 +234,7 @@ def watch_data(
     *,
     on_error: Callable[[Error], object] | None = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> Reply[StateWatch]: ...
 def watch_children(
     client: Client,
@@ -242,6 +243,7 @@ def watch_children(
     *,
     on_error: Callable[[Error], object] | None = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> Reply[StateWatch]: ...
 
 def ensure_path(client: Client, path: str, timeout: float | None = None) -> Reply[None]: ...

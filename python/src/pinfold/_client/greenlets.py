@@ -57,6 +57,10 @@ class Call:
         self._native.end_turn()
         return self._settled.wait(timeout)
 
+    def report_timeout(self) -> None:
+        """Records that the caller was told of a timeout, but leaves the operation pending."""
+        self._native.report_timeout(self._ticket)
+
     def settle(self, succeeded: bool, value: Any) -> Callable[[], object] | None:
         """Stores the result of the operation and wakes the caller.
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any
@@ -11,11 +13,13 @@ from .. import _conversion as to
 from .._dispatcher import logger
 from .._native import Op
 from .._vocabulary import (
+    CallTimeoutError,
     ClaimLostError,
     ClosedError,
     ConnectionLossError,
     ElectionLayout,
     Leader,
+    NoNodeError,
     RecipeEvent,
     SessionExpiredError,
 )
@@ -25,6 +29,12 @@ from .given import ScopeFactory, check_function, own_client
 from .held import Acquisition, Hold, Scope
 from .listener import OnError
 from .tasks.signals import on_signal
+
+_SIGNAL_WINDOW_SECONDS = 1.0
+"""How long further signals count as the first. A parent process may forward a signal that the whole
+process group has received."""
+
+_ABORTED_IO = (BrokenPipeError, ConnectionAbortedError, ConnectionResetError)
 
 
 class LeaderElection(ScopeFactory):
@@ -56,6 +66,15 @@ class LeaderElection(ScopeFactory):
         self.layout, self.priority = layout, priority
         self._is_stopped = False
         self._running: set[Candidate] = set()
+        self._latest: Leadership | None = None
+
+    @property
+    def is_leader(self) -> bool:
+        """Whether a term that was won through this object is :attr:`~Leadership.held`.
+
+        It contacts no server, so a probe or a request handler can read it on any thread.
+        """
+        return self._latest is not None and self._latest.held
 
     def campaign(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Joins the election, waits to be elected and returns the :class:`Leadership`.
@@ -68,7 +87,7 @@ class LeaderElection(ScopeFactory):
 
     def _candidacy(self, data: bytes, timeout: float | None) -> Acquisition:
         call = ("election_campaign", self.path, data, self.layout, self.priority)
-        return Acquisition(self._client, self._leadership, "", *call, timeout=timeout)
+        return _Campaign(self, self._leadership, "", call, timeout)
 
     def lead(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that campaigns on entry and resigns on exit."""
@@ -98,7 +117,8 @@ class LeaderElection(ScopeFactory):
             self._running.add(candidate)
             if self._is_stopped:
                 candidate.stop()
-            with on_signal(candidate.on_signal) if stop_on_signals else nullcontext():
+            listener = candidate.on_signal
+            with on_signal(listener, forwards=True) if stop_on_signals else nullcontext():
                 yield candidate
         except BaseException:
             candidate.abandon()
@@ -135,6 +155,26 @@ class LeaderElection(ScopeFactory):
         return follow(self._client, self._observer, *call, callback=callback, on_error=on_error)
 
 
+class _Campaign(Acquisition):
+    """An attempt to be elected, which records its term for :attr:`LeaderElection.is_leader`."""
+
+    def __init__(
+        self,
+        election: LeaderElection,
+        kind: Any,
+        timeout_message: str | None,
+        call: tuple[object, ...],
+        timeout: float | None,
+    ) -> None:
+        super().__init__(election._client, kind, timeout_message, *call, timeout=timeout)
+        self._election = election
+
+    def _convert(self, value: Any) -> Any:
+        if (term := super()._convert(value)) is not None:
+            self._election._latest = term
+        return term
+
+
 class Candidate:
     """A candidate that campaigns repeatedly, for one call of ``run`` or ``terms``."""
 
@@ -142,7 +182,7 @@ class Candidate:
         self._election, self._client = election, election._client
         self._operation, self._leave_reason = operation, leave_reason
         self._recipe = 0
-        self._has_signal = False
+        self._first_signal_at: float | None = None
         self.is_stopped = False
         self.term: Any = None
         """The latest term."""
@@ -162,7 +202,7 @@ class Candidate:
         self._client._guard()
         self._leave_term()
         call = ("election_next_term", self._recipe)
-        return Acquisition(self._client, self._election._term, None, *call, timeout=timeout).run()
+        return _Campaign(self._election, self._election._term, None, call, timeout).run()
 
     def end(self) -> Any:
         """Resigns the latest term, and leaves the election."""
@@ -185,11 +225,12 @@ class Candidate:
                 self._client._router.submit(op, lambda *_: None)
 
     def on_signal(self) -> None:
-        """Stops at the first signal. A second one interrupts work that does not return."""
-        if self._has_signal:
+        """Stops at the first signal. A later one interrupts work that does not return."""
+        if self._first_signal_at is None:
+            self._first_signal_at = time.monotonic()
+            self.stop()
+        elif time.monotonic() - self._first_signal_at >= _SIGNAL_WINDOW_SECONDS:
             raise KeyboardInterrupt
-        self._has_signal = True
-        self.stop()
 
     def _leave_term(self) -> None:
         if self.term is not None:
@@ -278,10 +319,26 @@ class Term(Leadership):
                 return isinstance(error, (ClaimLostError, ConnectionLossError, SessionExpiredError))
             native = self._client._native
             return not native.is_open() or native.ends_term(self._recipe, error.code, error.path)
+        if self._explains(error):
+            return True
         # Python 3.10 has exception groups only as a backport.
         group = getattr(error, "exceptions", None)
         causes = group if group and isinstance(group, tuple) else (error.__cause__,)
         return all(self._is_ended_by(cause, (*seen, id(error))) for cause in causes)
+
+    def _explains(self, error: Exception) -> bool:
+        """Returns ``True`` for I/O that a loss has aborted, and for a timeout in an outage."""
+        is_timeout = isinstance(error, (TimeoutError, asyncio.TimeoutError))
+        if is_timeout and self.held:
+            # This is how `asyncio.wait_for` reports a request that has timed out.
+            return bool(self._client._native.ends_term(self._recipe, CallTimeoutError.code, None))
+        return (is_timeout or isinstance(error, _ABORTED_IO)) and self._is_lost()
+
+    def _is_lost(self) -> bool:
+        """Returns ``True`` after a real loss, as opposed to a stop or a resignation."""
+        # Only a real loss explains an error with which a server rejects a request.
+        native = self._client._native
+        return self._was_cut_short and native.ends_term(self._recipe, NoNodeError.code, None)
 
 
 class Observer(Followed):

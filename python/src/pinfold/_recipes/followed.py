@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -43,6 +44,22 @@ class Followed(RecipeHandle):
             self._listener.close()
         op = Op.recipe(self._stop_op, self._recipe)
         return self._client._submit(op, timeout=timeout)
+
+    def _exit_block(self) -> None:
+        """Stops the recipe at the end of its ``with`` block, and waits for a running callback."""
+        with suppress(*STOPPED):
+            self.close()
+        if self._listener is not None:
+            self._listener.join()
+
+    async def _exit_async_block(self) -> None:
+        """Works like :meth:`_exit_block`, for ``async with``."""
+        try:
+            with suppress(*STOPPED):
+                await self.close()
+        finally:
+            if self._listener is not None:
+                await self._listener.join_async()
 
     def _begin(self) -> None:
         """Bounds the unread events. This runs before the iterator receives its first event."""
@@ -92,9 +109,12 @@ class Pulled(Followed):
         except Error as error:
             receive(False, error)
 
+    def _after_call(self, listener: Listener) -> None:
+        self._request(listener)
+
     def _receive(self, listener: Listener, succeeded: bool, value: Any) -> None:
         if succeeded:
-            listener.call(self._arguments(value), partial(self._request, listener))
+            listener.call(self._arguments(value), partial(self._after_call, listener))
         elif not isinstance(value, STOPPED):
             self._on_end(value)
 

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import os
+import weakref
 from collections.abc import Callable
 from typing import Any
 
+from .._dispatcher import logger
 from .followed import Pulled, follow
 from .given import check_function, own_client
-from .listener import OnError
+from .listener import Listener, OnError
+
+_started: weakref.WeakSet[StateWatch] = weakref.WeakSet()
 
 
 class StateWatch(Pulled):
@@ -20,7 +25,40 @@ class StateWatch(Pulled):
     def __init__(self, client: Any, recipe: int) -> None:
         self._client, self._recipe = client, recipe
         self._over = client._new_stream()
-        self.end = self._over.end
+        # Ends when the first call has finished, or when there will be none.
+        self._first_call = client._new_stream()
+        self.end = self._end
+
+    def _end(self, error: Exception | None = None) -> None:
+        self._over.end(error)
+        self._first_call.end(error)
+
+    def _on_started(self) -> None:
+        _started.add(self)
+        super()._on_started()
+
+    def _after_call(self, listener: Listener) -> None:
+        if not self._first_call.has_ended:
+            self._first_call.end()
+        super()._after_call(listener)
+
+    def _abandon(self) -> None:
+        """Stops a watch that its caller will never receive."""
+        if self._listener is not None:
+            self._listener.close()
+        self._client._native.abandon(self._recipe)
+
+    @staticmethod
+    def _start_and_wait(client: Any, start: Callable[[], Any]) -> Any:
+        """Calls ``start``, and returns its watch once the first call has finished."""
+        client._guard()
+        watch = start()
+        try:
+            watch._first_call.next()
+        except BaseException:
+            watch._abandon()
+            raise
+        return watch
 
     def _arguments(self, value: Any) -> tuple[Any, ...]:
         # The state is a list of names, a pair of data and stat, or `None` for an absent znode.
@@ -35,8 +73,30 @@ def start_watch(
     callback: Callable[..., object],
     on_error: OnError,
     timeout: float | None,
+    wait: bool,
 ) -> Any:
-    """Starts a watch, and returns it once the first state has been read."""
+    """Starts a watch, and returns it once the first state has been read, or delivered."""
     check_function(own_client(kind, client), "callback", callback)
-    call = (operation, path)
-    return follow(client, kind, *call, timeout=timeout, callback=callback, on_error=on_error)
+
+    def start() -> Any:
+        call = (operation, path)
+        return follow(client, kind, *call, timeout=timeout, callback=callback, on_error=on_error)
+
+    return kind._start_and_wait(client, start) if wait else start()
+
+
+def _warn_of_inherited_watches() -> None:
+    """Warns a forked child, which gets no error if it only reads what a callback has stored."""
+    for watch in _started:
+        listener = watch._listener
+        if listener is not None and listener.is_open:
+            logger.warning(
+                "%s does not run in this forked process, so its last state will become stale; "
+                "create the client and its watches after the fork",
+                listener.subject,
+            )
+            break
+    _started.clear()
+
+
+os.register_at_fork(after_in_child=_warn_of_inherited_watches)

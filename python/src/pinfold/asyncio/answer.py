@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, TypeVar
 
+from .._native import Client
+
 T = TypeVar("T")
 
 
@@ -17,6 +19,14 @@ class _Pending(asyncio.Future[T]):
     give_back: Callable[[], object] | None = None
     """The function that releases the resource. It is set once the result has arrived."""
     _waiter_count = 0
+    _native: Client | None = None
+    _ticket = 0
+
+    def cancel(self, msg: object = None) -> bool:
+        """Stops waiting, as ``asyncio.wait_for`` does. A write is not sent in a later session."""
+        if self._native is not None and not self.done():
+            self._native.report_timeout(self._ticket)
+        return super().cancel(msg)
 
     def __await__(self) -> Generator[Any, None, T]:
         return self._await_resource() if self.is_won else super().__await__()

@@ -204,9 +204,11 @@ class Client(Session):
         if abandon is not None:
             answer.is_won = True
             answer.add_done_callback(partial(self._give_up, ticket))
+        else:
+            answer._native, answer._ticket = self._native, ticket
         try:
-            if watch is not None:
-                self._router.arm(ticket, watch, is_lasting)
+            if watch is not None and op is not None:
+                op = self._router.arm(ticket, op, watch, is_lasting)
             if op is None:
                 self._native.connect_as(ticket)
             else:
@@ -232,7 +234,9 @@ class Client(Session):
     ) -> Answer[Any]:
         """Submits an operation in the client's own loop, which alone takes the answers."""
         answer: Answer[Any] = Answer(loop=loop)
-        self._waiting[self._native.submit(op)] = (answer, convert, None)
+        ticket = self._native.submit(op)
+        answer._native, answer._ticket = self._native, ticket
+        self._waiting[ticket] = (answer, convert, None)
         if not self._in_turn:
             self._begin_turn(loop)
         return answer

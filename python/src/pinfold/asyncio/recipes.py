@@ -193,9 +193,7 @@ class _RecipeStream(AsyncStream[Any], _recipes.Followed):
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        # What has ended by itself needs no end.
-        with suppress(*STOPPED):
-            await self.close()
+        await self._exit_async_block()
 
 
 class Observer(_RecipeStream, _recipes.Observer):
@@ -220,7 +218,8 @@ class LeaderElection(_recipes.LeaderElection):
         """Calls ``work(term)`` in the calling task each time that this client is elected.
 
         ``work`` is cancelled when its term is lost. Once it has ended, this method campaigns again,
-        as it does if ``work`` raises because the term or the connection was lost.
+        as it does if ``work`` raises because the term or the connection was lost, or because
+        a request has timed out.
 
         If ``work`` returns or raises another error while it leads, this method resigns, and returns
         the value or raises the error. After :meth:`stop`, it notifies ``work`` as for a loss, waits
@@ -229,7 +228,8 @@ class LeaderElection(_recipes.LeaderElection):
 
         :param data: The data that identifies this candidate to other clients.
         :param stop_on_signals: Whether SIGINT and SIGTERM stop this call, which must then run on
-            the main thread. A second signal raises ``KeyboardInterrupt``.
+            the main thread. After resigning, it calls the application's own handler. A signal that
+            comes over a second after the first raises ``KeyboardInterrupt``.
         :raises SessionExpiredError: If the session expires on a client without ``renew_session``.
         """
         with self._stoppable(work, stop_on_signals) as candidate:
@@ -365,7 +365,10 @@ def tree_cache(
 
 
 class StateWatch(_recipes.StateWatch):
-    """A running :func:`watch_data` or :func:`watch_children`. ``async with`` closes it on exit."""
+    """A running :func:`watch_data` or :func:`watch_children`. ``async with`` closes it on exit.
+
+    The end of the block also waits for a running callback, for up to 10 seconds.
+    """
 
     def close(self, timeout: float | None = None) -> Any:
         """Stops the watch at once, unless it has ended. A running callback is not waited for."""
@@ -383,6 +386,34 @@ class StateWatch(_recipes.StateWatch):
             closed.set_result(None)
         return closed
 
+    @staticmethod
+    def _start_and_wait(client: Any, start: Callable[[], Any]) -> Any:
+        started: Answer[StateWatch] = start()
+        answer: Answer[StateWatch] = Answer(loop=started.get_loop())
+        answer.is_won = True
+
+        async def wait() -> None:
+            try:
+                watch = await started
+                answer.give_back = watch._abandon
+                await watch._first_call.next()
+            except Exception as error:
+                if not answer.done():
+                    answer.set_exception(error)
+            else:
+                if not answer.done():
+                    answer.set_result(watch)
+
+        def give_up(_: object) -> None:
+            if answer.cancelled():
+                waiting.cancel()
+                if not started.cancel() and started.give_back is not None:
+                    started.result()._abandon()
+
+        waiting = asyncio.run_coroutine_threadsafe(wait(), started.get_loop())
+        answer.add_done_callback(give_up)
+        return answer
+
     async def wait(self, timeout: float | None = None) -> bool:
         """Waits until the watch ends, and raises the error if it has failed.
 
@@ -395,7 +426,7 @@ class StateWatch(_recipes.StateWatch):
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        await self.close()
+        await self._exit_async_block()
 
 
 def watch_data(
@@ -405,20 +436,22 @@ def watch_data(
     *,
     on_error: OnError = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> Any:
     """Calls ``callback(data, stat)`` with a znode's current state, and again after each change.
 
     Both arguments are ``None`` while the znode does not exist. The watch can skip states, but
     always reaches the latest one, also after an outage or an expired session. Calls never overlap,
-    and their exceptions are logged. The first call can come after this function has returned.
+    and their exceptions are logged.
 
     Returns a :class:`StateWatch`, which runs until it or the client is closed.
 
     :param on_error: Receives the error if the watch cannot continue. By default, it is logged.
     :param timeout: The time limit for the first read, in seconds.
+    :param wait: Whether to return only after the first call has finished.
     """
     call = ("cache_watch_data", path)
-    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout)
+    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout, wait)
 
 
 def watch_children(
@@ -428,6 +461,7 @@ def watch_children(
     *,
     on_error: OnError = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> Any:
     """Calls ``callback(names)`` with a znode's sorted children, and again after each change.
 
@@ -435,7 +469,7 @@ def watch_children(
     the other arguments and the result.
     """
     call = ("cache_watch_children", path)
-    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout)
+    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout, wait)
 
 
 class PersistentNode(_RecipeStream, _recipes.PersistentNode):

@@ -280,6 +280,7 @@ def watch_data(
     *,
     on_error: Callable[[Error], object] | None = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> Answer[StateWatch]: ...
 def watch_children(
     client: Client,
@@ -288,6 +289,7 @@ def watch_children(
     *,
     on_error: Callable[[Error], object] | None = None,
     timeout: float | None = None,
+    wait: bool = False,
 ) -> Answer[StateWatch]: ...
 
 def ensure_path(client: Client, path: str, timeout: float | None = None) -> Answer[None]: ...

@@ -697,7 +697,7 @@ pub extern "C" fn pinfold_hold_write_async(
 /// - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
 ///   returns.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_HANDLE`.
+/// Errors: `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_INVALID_HANDLE`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_hold_release(
     client: *mut pinfold_client_t,

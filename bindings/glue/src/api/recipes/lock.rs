@@ -96,6 +96,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
               acquire it. Releasing it again does nothing.",
         args: &[RECIPE],
         result: "done",
-        errors: &["INVALID_HANDLE"],
+        errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     },
 ];

@@ -316,7 +316,7 @@ impl Candidacy {
             Err(error) => return TermEnd::Failed(error),
         };
         let queue = LockQueue::new(client, &self.layout.master(), MASTER);
-        let election = LeaderElection { queue, priority: None };
+        let election = LeaderElection::from_queue(queue);
         let data = Bytes::from(self.options.id.clone());
         let campaign = || election.campaign(data.clone());
         let leadership = match retry_until_room("register the master", campaign).await {

@@ -2,6 +2,7 @@
 
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Perms};
+use pinfold_recipes::internal::View;
 use pinfold_recipes::{
     Group, LeaderElection, TreeCache, WatchHandle, delete_tree, ensure_path, watch_children,
     watch_data,
@@ -79,6 +80,58 @@ async fn one_change_among_10_000_children_costs_one_listing() {
     direct.set(&child(0), "ignored", -1).await.unwrap();
     direct.multi(vec![create(10_000)]).await.unwrap();
     assert_eq!((names.recv().await.unwrap().len(), listings().await), (10_001, 2));
+}
+
+#[tokio::test]
+async fn child_that_returns_under_the_same_name_is_reported() {
+    let fixture = Fixture::start();
+    let path = fixture.root("watch");
+    let client = fixture.client().await;
+    let child = format!("{path}/worker");
+    ensure_path(&client, &child).await.unwrap();
+    let mut view = View::of_children(&client, &path).await.unwrap();
+    assert_eq!(view.next().await.unwrap(), ["worker"]);
+    client.delete(&child, -1).await.unwrap();
+    ensure_path(&client, &child).await.unwrap();
+    assert_eq!(view.next().await.unwrap(), ["worker"]);
+}
+
+#[tokio::test]
+async fn states_that_a_busy_callback_skips_are_not_read() {
+    const SIZE: usize = 100_000;
+    let fixture = Fixture::start();
+    let path = fixture.root("watch");
+    let direct = fixture.client().await;
+    let relay = fixture.proxy();
+    ensure_path(&direct, &path).await.unwrap();
+    let client = connect(relay.address()).await;
+    let mut view = View::of_data(&client, &path).await.unwrap();
+    view.next().await.unwrap();
+    for byte in 1..=5_u8 {
+        direct.set(&path, vec![byte; SIZE], -1).await.unwrap();
+        client.sync(&path).await.unwrap();
+    }
+    assert_eq!(view.next().await.unwrap().unwrap().data[0], 5);
+    assert!(relay.replied_bytes() < 200_000);
+}
+
+#[tokio::test]
+async fn many_watches_that_read_at_once_all_follow_their_znode() {
+    let fixture = Fixture::start();
+    let path = fixture.root("watch");
+    let client = fixture.client().await;
+    let mut watches = Vec::new();
+    for _ in 0..50 {
+        watches.push((data_of(&client, &path).await.1, names_of(&client, &path).await));
+    }
+    for (index, name) in ["a", "b", "c"].into_iter().enumerate() {
+        ensure_path(&client, &format!("{path}/{name}")).await.unwrap();
+        client.set(&path, name, -1).await.unwrap();
+        for (data, names) in &mut watches {
+            while data.recv().await.unwrap() != Some(name.into()) {}
+            while names.recv().await.unwrap().len() <= index {}
+        }
+    }
 }
 
 #[tokio::test]

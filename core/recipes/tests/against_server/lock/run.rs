@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client::ErrorCode::{ConnectionLoss, NoNode, SessionExpired};
-use pinfold_client::{Client, Error, MultiOp, Options, Outcome, SessionState};
+use pinfold_client::{Client, Error, ErrorKind, MultiOp, Options, Outcome, SessionState};
 use pinfold_recipes::{LeaderElection, ensure_path};
 use tokio::sync::Notify;
 
@@ -127,4 +127,55 @@ async fn stop_withdraws_a_waiting_candidate() {
     let run = election.run_until("", has_candidates(2), async |_| Ok::<_, Error>(()));
     assert_eq!(run.await.unwrap(), None);
     has_candidates(1).await;
+}
+
+#[tokio::test]
+async fn timeout_on_a_healthy_connection_ends_the_run() {
+    let fixture = Fixture::start();
+    let election = LeaderElection::new(fixture.client().await, &fixture.root("run"));
+    let probe = election.clone();
+    assert!(!probe.is_leader());
+    let run = election.run("", async |_| {
+        assert!(probe.is_leader());
+        Err::<(), _>(Error::new(ErrorKind::Timeout, "the lock is taken"))
+    });
+    assert_eq!(run.await.unwrap_err().kind(), ErrorKind::Timeout);
+    assert!(!probe.is_leader());
+}
+
+#[tokio::test]
+async fn terms_that_fail_at_once_are_spaced_out() {
+    let fixture = Fixture::start();
+    let election = LeaderElection::new(fixture.client().await, &fixture.root("run"));
+    let mut starts = Vec::new();
+    let run = election.run("", async |_| {
+        starts.push(std::time::Instant::now());
+        if starts.len() < 5 { Err(Error::protocol(ConnectionLoss)) } else { Ok(()) }
+    });
+    run.await.unwrap();
+    assert!(starts[4] - starts[0] >= Duration::from_millis(50 + 100 + 200 + 400));
+}
+
+#[tokio::test]
+async fn direct_write_of_a_leader_fails_with_its_session() {
+    let fixture = Fixture::start();
+    let relay = fixture.proxy();
+    let path = fixture.root("run");
+    let session_timeout = Duration::from_secs(3);
+    let options = Options { session_timeout, renew_session: true, ..Options::new(relay.address()) };
+    let client = Client::connect(options).await.unwrap();
+    let term = LeaderElection::new(client.clone(), &path).campaign("".into()).await.unwrap();
+    let session = client.living();
+    relay.close();
+    session.states().wait_for(|state| *state != SessionState::Connected).await.unwrap();
+    let while_leading = client.set(&path, "stale", -1);
+    // No server learns of this resignation, so the session still leads.
+    drop(term);
+    let while_resigning = client.set(&path, "stale", -1);
+    let read = client.get(&path);
+    wait_for_expiry(&session).await;
+    relay.open();
+    assert!(while_leading.await.unwrap_err().is(SessionExpired));
+    assert!(while_resigning.await.unwrap_err().is(SessionExpired));
+    assert_eq!(read.await.unwrap().1.version, 0);
 }

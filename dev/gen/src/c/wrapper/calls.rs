@@ -295,6 +295,10 @@ const ELECTION_METHODS: &str = "    \
     Answer<void> run(Work work, const ElectionOptions& options = {}) const {
         return Mode::answer(Leading<Mode, Work>(work).run(this->client_, this->target_, options));
     }
+    /// Returns whether this client leads, without contacting a server.
+    bool is_leader() const {
+        return pinfold_election_is_leader(this->client_, this->target_.c_str()) != 0;
+    }
     /// Asks run() to stop, and returns immediately. See pinfold_election_stop.
     void stop() const { pinfold_election_stop(this->client_, this->target_.c_str()); }
 ";

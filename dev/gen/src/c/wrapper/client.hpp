@@ -205,20 +205,21 @@ public:
 
     /// Calls `function(const std::optional<Data>&)` with the znode at `path`, and again after every
     /// change. The argument is empty while the znode does not exist. If the watch cannot continue,
-    /// the error is passed to `on_error`, or else logged. See pinfold_watch_data.
+    /// the error is passed to `on_error`, or else logged. With `wait`, this returns only after the
+    /// first call. See pinfold_watch_data.
     template <class Function>
     Answer<StateWatch> watch_data(const Text& path, Function function,
-                                  OnError on_error = {}) const {
+                                  OnError on_error = {}, bool wait = false) const {
         const auto adapter = &StateCallbacks<Function>::data;
-        return follow(pinfold_watch_data, path, adapter, function, on_error);
+        return follow(pinfold_watch_data, path, adapter, function, on_error, wait);
     }
     /// Like watch_data(), but calls `function(const std::vector<std::string>&)` with the sorted
     /// names of the znode's children.
     template <class Function>
     Answer<StateWatch> watch_children(const Text& path, Function function,
-                                      OnError on_error = {}) const {
+                                      OnError on_error = {}, bool wait = false) const {
         const auto adapter = &StateCallbacks<Function>::children;
-        return follow(pinfold_watch_children, path, adapter, function, on_error);
+        return follow(pinfold_watch_children, path, adapter, function, on_error, wait);
     }
 
     /// Returns the underlying handle, for use with the functions in pinfold.h.
@@ -227,12 +228,13 @@ public:
 private:
     template <class Start, class Adapter, class Function>
     Answer<StateWatch> follow(Start start, const Text& path, Adapter adapter, Function& function,
-                              OnError& on_error) const {
+                              OnError& on_error, bool wait) const {
         using Callbacks = StateCallbacks<Function>;
         pinfold_watch_options_t options{};
         options.size = sizeof options;
         options.on_error = on_error ? &Callbacks::error : nullptr;
         options.destroy = &Callbacks::destroy;
+        options.wait = wait;
         auto* callbacks = new Callbacks{std::move(function), std::move(on_error)};
         std::uint64_t watch = 0;
         const auto status =

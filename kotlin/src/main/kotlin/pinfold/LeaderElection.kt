@@ -38,6 +38,12 @@ public class LeaderElection(
 ) {
     private val session = client.session
 
+    @Volatile
+    private var latest: Leadership? = null
+
+    /** Whether a term that was won through this object is held. Reading it contacts no server. */
+    public val isLeader: Boolean get() = latest?.isHeld == true
+
     /**
      * Joins the election and suspends until this client becomes the leader. Cancelling the calling
      * coroutine withdraws the candidacy.
@@ -50,7 +56,7 @@ public class LeaderElection(
             session,
             session.electionCampaign(loss, path, data, layout, priority ?: -1),
             loss,
-        )
+        ).also { term -> latest = term }
     }
 
     /** Like [campaign], but returns `null` if [wait], which must be positive, elapses first. */
@@ -112,6 +118,7 @@ public class LeaderElection(
     ): Leadership? =
         try {
             Leadership(session, session.electionNextTerm(loss, terms), loss, isRepeated = true)
+                .also { term -> latest = term }
         } catch (_: ClosedException) {
             null
         }

@@ -207,7 +207,9 @@ class HeldTest(
                         .toList()
                         .map { term -> term.token }
                 assertEquals(tokens.sorted().distinct(), tokens)
+                assertFalse(election.isLeader)
                 val leadership = election.campaign(bytes("B"))
+                assertTrue(election.isLeader)
                 val seen = election.observe().take(1).toList()
                 assertEquals(Leader(bytes("B"), leadership.token), seen.single())
                 val outcome =
@@ -217,6 +219,7 @@ class HeldTest(
                     }
                 assertNull(outcome)
                 assertNotNull(leadership.awaitLoss())
+                assertFalse(election.isLeader)
             }
         }
 

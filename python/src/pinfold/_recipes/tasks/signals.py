@@ -7,22 +7,28 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import FrameType
 from typing import Any
 
 SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 _listeners: list[Callable[[], object]] = []
 _previous_handlers: dict[int, Any] = {}
+# The listeners whose first signal also goes to the application's handler, and that signal.
+_forwarding: list[Callable[[], object]] = []
+_unforwarded: list[tuple[int, FrameType | None]] = []
 # The signal mask of each thread that is forking, by thread ID.
 _masks: dict[int, set[Any]] = {}
 
 
 @contextmanager
-def on_signal(listener: Callable[[], object]) -> Iterator[None]:
+def on_signal(listener: Callable[[], object], forwards: bool = False) -> Iterator[None]:
     """Calls ``listener`` for each SIGTERM and SIGINT that arrives during the block.
 
     Several blocks can overlap, and the last one to exit restores the previous signal handlers. Only
     the main thread can handle signals, so this function does nothing on other threads.
+
+    With ``forwards``, the last block then passes the first signal to the application's own handler.
 
     A forked process gets the previous handlers, so that ``multiprocessing`` can terminate it.
     """
@@ -31,19 +37,39 @@ def on_signal(listener: Callable[[], object]) -> Iterator[None]:
         return
     _listeners.append(listener)
     try:
+        if forwards:
+            _forwarding.append(listener)
         if len(_listeners) == 1:
             for number in SIGNALS:
                 _previous_handlers[number] = signal.signal(number, _notify_listeners)
         yield
+    except KeyboardInterrupt:
+        _unforwarded.clear()
+        raise
     finally:
-        # In a forked process, the list has been cleared.
-        if listener in _listeners:
-            _listeners.remove(listener)
+        for listeners in (_listeners, _forwarding):
+            # In a forked process, the lists have been cleared.
+            if listener in listeners:
+                listeners.remove(listener)
         if not _listeners:
             _restore_handlers()
+            if _unforwarded:
+                _forward(*_unforwarded.pop())
 
 
-def _notify_listeners(*_: object) -> None:
+def _forward(number: int, frame: FrameType | None) -> None:
+    """Calls the handler of a signal, unless it is a default of Python or asyncio."""
+    handler = signal.getsignal(number)
+    # `asyncio.run` installs a `functools.partial`.
+    module = getattr(getattr(handler, "func", handler), "__module__", None)
+    is_default = handler is signal.default_int_handler or module == "asyncio.runners"
+    if callable(handler) and not is_default:
+        handler(number, frame)
+
+
+def _notify_listeners(number: int, frame: FrameType | None) -> None:
+    if _forwarding and not _unforwarded:
+        _unforwarded.append((number, frame))
     for listener in tuple(_listeners):
         listener()
 
@@ -68,6 +94,8 @@ def _after_fork() -> None:
 
 def _after_fork_in_child() -> None:
     _listeners.clear()
+    _forwarding.clear()
+    _unforwarded.clear()
     _restore_handlers()
     _after_fork()
 

@@ -112,9 +112,10 @@ internal class Session(
         try {
             return submit(ticket, operation, arguments).result()
         } catch (cancelled: CancellationException) {
-            // A submission that has timed out must not be retried in the background. Other
-            // operations keep running, because they may be releasing a resource.
-            if (operation.startsWith("task_queue_")) native.cancel(ticket)
+            // A submission that has timed out must not be retried in the background, and a write
+            // must not move to the next session. Other operations keep running, because they may be
+            // releasing a resource.
+            if (operation.startsWith("task_queue_") || operation in WRITES) native.cancel(ticket)
             throw cancelled
         }
     }
@@ -408,3 +409,5 @@ internal fun <T> Flow<T>.offInboxThread(): Flow<T> =
         val dispatched = buffer(Channel.RENDEZVOUS).flowOn(Notifier.dispatcher)
         emitAll(if (coroutineContext.isDispatched()) this@offInboxThread else dispatched)
     }
+
+private val WRITES = setOf("create", "delete", "set", "set_acl", "multi")

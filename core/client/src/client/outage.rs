@@ -1,0 +1,45 @@
+//! Lets recipes and bindings see the calls that an outage holds up, and keep writes among them from
+//! moving to the next session.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::{Client, Error, SessionState};
+
+/// How long a request must be unanswered for its server to count as stalled.
+const STALL_THRESHOLD: Duration = Duration::from_millis(250);
+
+/// While this value exists, new writes fail with their session even if `renew_session` is set.
+#[derive(Debug)]
+pub struct BoundWrites {
+    _reference: Arc<()>,
+}
+
+/// Binds the writes of every handle to the current session, which has acquired a lock. In the next
+/// session, they could overwrite the data of the next holder.
+pub fn bind_writes(client: &Client) -> BoundWrites {
+    BoundWrites { _reference: client.shared().holders.clone() }
+}
+
+/// Binds the unsent write with this ticket to the session in which it was made, because its caller
+/// has been told of a timeout. The write fails now if that session has already expired.
+pub fn bind_write(client: &Client, ticket: u64) {
+    let shared = client.shared();
+    if let Some(call) = shared.queue.bind_write(ticket) {
+        let error = call.add_path(Error::session_ended(SessionState::Expired));
+        shared.complete(call.completion, Err(error));
+        shared.flush();
+    }
+}
+
+/// Returns `true` if the session has calls that are queued or unanswered.
+pub fn has_pending_calls(client: &Client) -> bool {
+    client.shared().queue.has_pending_calls()
+}
+
+/// Returns `true` if the client is disconnected, or if its server has stopped responding. A silent
+/// connection counts as connected for two thirds of the session timeout.
+pub fn is_stalled(client: &Client) -> bool {
+    client.state() != SessionState::Connected
+        || client.shared().clock.unanswered_for() >= STALL_THRESHOLD
+}
