@@ -5,6 +5,7 @@
 
 mod metrics;
 mod secured;
+mod sequences;
 mod shared_lock;
 mod tls;
 
@@ -21,7 +22,7 @@ use xtask::step;
 use xtask::step::difference;
 
 /// Run kazoo, libzookeeper_mt, zkCli, Java and Curator against both servers, including TLS, SASL
-/// and shared locks
+/// and shared locks, and compare the Python and C SDKs with kazoo and libzookeeper_mt
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Overwrite the .expected files with the output from Apache ZooKeeper
@@ -30,6 +31,9 @@ pub(crate) struct Args {
     /// Test only this server
     #[arg(long)]
     only: Option<Server>,
+    /// Compare the SDKs with kazoo and libzookeeper_mt on this many random sequences
+    #[arg(long, default_value_t = 20)]
+    seeds: u32,
 }
 
 /// Builds the command that runs a script against the server at the given address.
@@ -64,6 +68,9 @@ pub(crate) fn run(args: Args) -> Result<()> {
         for (name, launcher) in &scripts {
             let result = run_script(name, launcher, running.address(), accept);
             step::record_result(&format!("{name} against {server}"), result, &mut failures);
+        }
+        if server != Server::ZooKeeper {
+            sequences::run_all(running.address(), args.seeds, &mut failures);
         }
         drop(running);
         if let Some(jars) = &jars {
