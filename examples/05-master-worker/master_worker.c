@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define TASKS 6
 #define CAPACITY 2
@@ -78,8 +79,63 @@ struct worker {
     int reads_files; /* 1 if payloads are file paths and events are printed */
 };
 
-/* Runs on the client's callback thread. Results are committed asynchronously, so the next task can
- * start without waiting for the commit. */
+/* One attempt at a task. */
+struct attempt {
+    pinfold_client_t *client;
+    uint64_t worker;
+    int64_t token;
+    char *task;
+    char *path; /* NULL if the payload is the text itself */
+    struct counts counts;
+};
+
+static void *allocated(void *memory)
+{
+    if (memory == NULL) {
+        perror("cannot start a task");
+        exit(1);
+    }
+    return memory;
+}
+
+/* Commits asynchronously, so the next task can start without waiting. The commit is rejected if the
+ * task has been reassigned in the meantime. The new worker's result is used instead. */
+static void commit(const struct attempt *attempt)
+{
+    pinfold_json_t *json = pinfold_json_new();
+    pinfold_json_set_integer(json, "/lines", attempt->counts.lines);
+    pinfold_json_set_integer(json, "/words", attempt->counts.words);
+    pinfold_json_set_integer(json, "/bytes", attempt->counts.bytes);
+    size_t length;
+    const char *result = pinfold_json_encode(json, &length);
+    pinfold_worker_complete_async(attempt->client, attempt->worker, attempt->task, result, length,
+                                  attempt->token, NULL, NULL, NULL);
+    pinfold_json_free(json);
+}
+
+/* Counts the attempt's file if it has one, reports the outcome and frees the attempt. */
+static void *finish(void *argument)
+{
+    struct attempt *attempt = argument;
+    int error = attempt->path == NULL ? 0 : count_file(&attempt->counts, attempt->path);
+    if (error == 0)
+        commit(attempt);
+    else
+        pinfold_worker_fail_async(attempt->client, attempt->worker, attempt->task, strerror(error),
+                                  attempt->token, 1, NULL, NULL, NULL);
+    free(attempt->path);
+    free(attempt->task);
+    free(attempt);
+    return NULL;
+}
+
+static int is_pipe(const char *path)
+{
+    struct stat status;
+    return path != NULL && stat(path, &status) == 0 && S_ISFIFO(status.st_mode);
+}
+
+/* Runs on the client's callback thread. */
 static void on_worker_event(void *user_data, const pinfold_recipe_event_t *event)
 {
     struct worker *worker = user_data;
@@ -87,32 +143,23 @@ static void on_worker_event(void *user_data, const pinfold_recipe_event_t *event
         printf("worker %s lost %s\n", worker->id, event->task);
     if (event->kind != PINFOLD_RECIPE_EVENT_ASSIGNED)
         return;
-    struct counts counts = {0};
-    int error = 0;
+    struct attempt *attempt = allocated(calloc(1, sizeof *attempt));
+    attempt->client = worker->client;
+    attempt->worker = event->recipe;
+    attempt->token = event->token;
+    attempt->task = allocated(strdup(event->task));
     if (worker->reads_files) {
         printf("worker %s task %s\n", worker->id, event->task);
-        char *path = strndup((const char *)event->payload, event->payload_length);
-        error = path == NULL ? ENOMEM : count_file(&counts, path);
-        free(path);
+        attempt->path = allocated(strndup((const char *)event->payload, event->payload_length));
     } else {
-        count(&counts, event->payload, event->payload_length);
+        count(&attempt->counts, event->payload, event->payload_length);
     }
-    if (error != 0) {
-        pinfold_worker_fail_async(worker->client, event->recipe, event->task, strerror(error),
-                                  event->token, 1, NULL, NULL, NULL);
-        return;
-    }
-    pinfold_json_t *json = pinfold_json_new();
-    pinfold_json_set_integer(json, "/lines", counts.lines);
-    pinfold_json_set_integer(json, "/words", counts.words);
-    pinfold_json_set_integer(json, "/bytes", counts.bytes);
-    size_t length;
-    const char *result = pinfold_json_encode(json, &length);
-    /* The commit is rejected if the task has been reassigned in the meantime. The new worker's
-     * result is used instead. */
-    pinfold_worker_complete_async(worker->client, event->recipe, event->task, result, length,
-                                  event->token, NULL, NULL, NULL);
-    pinfold_json_free(json);
+    /* A pipe can block for long, and a blocked callback could not report a lost task. */
+    pthread_t thread;
+    if (is_pipe(attempt->path) && pthread_create(&thread, NULL, finish, attempt) == 0)
+        pthread_detach(thread);
+    else
+        finish(attempt);
 }
 
 static void on_master_event(void *user_data, const pinfold_recipe_event_t *event)

@@ -3,7 +3,8 @@
 //   master_worker.mjs [HOSTS]                  the whole story in one process
 //   master_worker.mjs master HOSTS ROOT ID     one master candidate, until SIGINT or SIGTERM
 //   master_worker.mjs worker HOSTS ROOT ID     one worker: a task is the path of a file
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { Client, Master, Server, submit, TaskQueue, Worker } from "pinfold";
 
 // Results are removed after an hour; they would stay for ever.
@@ -66,6 +67,8 @@ async function runWorker(hosts, root, id) {
   const client = await Client.connect(hosts);
   const worker = await Worker.start(client, root, { id, capacity: 32 }, ({ task, payload }) => {
     console.log(`worker ${id} task ${task}`);
+    // A pipe can block for long, and a blocked event loop could not report a lost task.
+    if (statSync(payload).isFIFO()) return readFile(payload).then(count);
     // Read synchronously: the files are small, and this is cheaper than four trips to the
     // thread pool. A file that cannot be read throws, which fails the task with the reason.
     return count(readFileSync(payload.toString()));

@@ -9,6 +9,7 @@ Usage:
 import asyncio
 import json
 import sys
+from collections.abc import Awaitable
 from pathlib import Path
 
 from pinfold import RecipeEvent, RecipeEventKind
@@ -65,10 +66,14 @@ async def run_master(hosts: str, root: str, name: str) -> None:
 
 
 async def run_worker(hosts: str, root: str, name: str) -> None:
-    def handler(assignment: Assignment) -> bytes:
+    def handler(assignment: Assignment) -> bytes | Awaitable[bytes]:
         print(f"worker {name} task {assignment.task}", flush=True)
+        path = Path(assignment.payload.decode())
+        if path.is_fifo():
+            # A pipe can block for long, and a blocked event loop could not report a lost task.
+            return asyncio.to_thread(lambda: count(path.read_bytes()))
         # If the file cannot be read, the exception fails the attempt.
-        return count(Path(assignment.payload.decode()).read_bytes())
+        return count(path.read_bytes())
 
     def on_event(event: RecipeEvent) -> None:
         if event.kind is RecipeEventKind.REVOKED:

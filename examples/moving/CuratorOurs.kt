@@ -8,9 +8,11 @@ import pinfold.BadVersionException
 import pinfold.Client
 import pinfold.Counter
 import pinfold.CreateMode
+import pinfold.ElectionLayout
 import pinfold.Group
 import pinfold.LeaderElection
 import pinfold.Lock
+import pinfold.LockLayout
 import pinfold.MultiOp
 import pinfold.ReadWriteLock
 import pinfold.Semaphore
@@ -85,19 +87,19 @@ private suspend fun cache(client: Client): Any? {
 }
 
 private suspend fun lock(client: Client): Any? {
-    Lock(client, "/lock").withLock { work() }
+    Lock(client, "/lock", LockLayout.CURATOR).withLock { work() }
 
     return done.receive()
 }
 
 private suspend fun lockInTime(client: Client): Any? {
-    val hold = Lock(client, "/lock").tryAcquire(10.seconds)
+    val hold = Lock(client, "/lock", LockLayout.CURATOR).tryAcquire(10.seconds)
 
     return hold != null
 }
 
 private suspend fun readLock(client: Client): Any? {
-    ReadWriteLock(client, "/lock").readLock.withLock { work() }
+    ReadWriteLock(client, "/lock", LockLayout.CURATOR).readLock.withLock { work() }
 
     return done.receive()
 }
@@ -109,13 +111,13 @@ private suspend fun semaphore(client: Client): Any? {
 }
 
 private suspend fun lead(client: Client): Any? {
-    LeaderElection(client, "/leader").lead { work() }
+    LeaderElection(client, "/leader", ElectionLayout.CURATOR_LATCH).lead { work() }
 
     return done.receive()
 }
 
 private suspend fun leadRepeatedly(client: Client): Any? {
-    val terms = LeaderElection(client, "/leader").terms()
+    val terms = LeaderElection(client, "/leader", ElectionLayout.CURATOR_SELECTOR).terms()
     val job = scope.launch { terms.collect { it.whileHeldOrNull { work() } } }
 
     return List(2) { done.receive() }.also { job.cancelAndJoin() }

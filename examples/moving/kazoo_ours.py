@@ -10,7 +10,7 @@ from types import FunctionType
 from typing import Any
 
 import pinfold
-from pinfold import Client, CreateMode, MultiOp
+from pinfold import Client, CreateMode, ElectionLayout, LockLayout, MultiOp
 
 seen: queue.SimpleQueue[Any] = queue.SimpleQueue()
 done: list[str] = []
@@ -99,7 +99,7 @@ def watch_once(client: Client) -> object:
 
 
 def watch_data(client: Client) -> object:
-    pinfold.watch_data(client, "/app", lambda data, stat: seen.put(data))
+    pinfold.watch_data(client, "/app", lambda data, stat: seen.put(data), wait=True)
 
     first = seen.get(timeout=10)
     client.set("/app", b"off")
@@ -107,7 +107,7 @@ def watch_data(client: Client) -> object:
 
 
 def watch_children(client: Client) -> object:
-    pinfold.watch_children(client, "/app", seen.put)
+    pinfold.watch_children(client, "/app", seen.put, wait=True)
 
     first = seen.get(timeout=10)
     client.create("/app/two")
@@ -128,24 +128,24 @@ def states(client: Client) -> object:
 
 
 def lock(client: Client) -> object:
-    with pinfold.Lock(client, "/lock").hold(b"me"):
+    with pinfold.Lock(client, "/lock", layout=LockLayout.KAZOO).hold(b"me"):
         work()
 
     return done
 
 
 def lock_in_time(client: Client) -> object:
-    hold = pinfold.Lock(client, "/lock").acquire(b"me", timeout=1)
+    hold = pinfold.Lock(client, "/lock", layout=LockLayout.KAZOO).acquire(b"me", timeout=1)
 
     return hold.held
 
 
 def contenders(client: Client) -> object:
-    return pinfold.Lock(client, "/lock").participants()
+    return pinfold.Lock(client, "/lock", layout=LockLayout.KAZOO).participants()
 
 
 def read_lock(client: Client) -> object:
-    with pinfold.ReadWriteLock(client, "/lock").read():
+    with pinfold.ReadWriteLock(client, "/lock", layout=LockLayout.KAZOO).read():
         work()
 
     return done
@@ -159,13 +159,14 @@ def semaphore(client: Client) -> object:
 
 
 def election(client: Client) -> object:
-    pinfold.LeaderElection(client, "/election").run(lambda term: work(), b"me")
+    election = pinfold.LeaderElection(client, "/election", layout=ElectionLayout.KAZOO)
+    election.run(lambda term: work(), b"me")
 
     return done
 
 
 def candidates(client: Client) -> object:
-    return pinfold.LeaderElection(client, "/election").candidates()
+    return pinfold.LeaderElection(client, "/election", layout=ElectionLayout.KAZOO).candidates()
 
 
 def party(client: Client) -> object:
@@ -191,7 +192,8 @@ def put_and_get(client: Client) -> object:
     queue = pinfold.PriorityQueue(client, "/queue")
     queue.put(b"later", priority=200)
     queue.put(b"now", priority=100)
-    return queue.take().data
+    item = queue.try_take()
+    return item and item.data
 
 
 def locking_queue(client: Client) -> object:

@@ -1,7 +1,8 @@
-"""The example of the FastAPI guide."""
+"""The FastAPI examples of the guides."""
 
 import os
 
+import leading
 import orders
 from fastapi.testclient import TestClient
 from sqlalchemy import create_engine
@@ -17,3 +18,9 @@ def test_order_is_paid_in_the_background(work, until):
         with work("orders:app"):
             until(lambda: client.get(paid).json())
         assert client.get("/orders/0/paid").status_code == 404
+
+
+def test_lifespan_leads_until_the_shutdown(until):
+    with TestClient(leading.api) as client:
+        until(lambda: client.get("/leader").json())
+    assert not leading.api.state.election.is_leader

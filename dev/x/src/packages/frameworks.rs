@@ -15,6 +15,7 @@ use std::process::Command;
 pub(super) const STEPS: &[Step] = &[
     Step { description: "testing Django and FastAPI", kind: Kind::Install, run: test_python },
     Step { description: "testing Fastify", kind: Kind::Install, run: test_fastify },
+    Step { description: "testing Express", kind: Kind::Install, run: test_express },
     Step { description: "testing the outbox in Node", kind: Kind::Install, run: node_outbox::test },
 ];
 
@@ -41,6 +42,7 @@ const REQUIREMENTS: &[&str] = &[
     python::PYTEST_TIMEOUT,
 ];
 
+const EXPRESS: &str = "express@5.3.0";
 const FASTIFY: &str = "fastify@5.12.10";
 
 /// Installs the wheel beside the frameworks, checks the types, and tests on real databases.
@@ -110,4 +112,18 @@ fn test_fastify(job: &Job) -> Result<()> {
     }
     step::run(&mut tsc)?;
     step::run(Command::new("node").current_dir(&dir).args(["--test", "greetings.test.mjs"]))
+}
+
+/// Runs the test of the Express example.
+fn test_express(job: &Job) -> Result<()> {
+    node::prepare()?;
+    let dir = job.dir("express")?;
+    let modules = job.dir("express/node_modules")?;
+    let express = third_party::node_modules("express", &[EXPRESS])?.join("express");
+    files::symlink(&express, &modules.join("express"))?;
+    files::symlink(&workspace::root().join("node"), &modules.join("pinfold"))?;
+    for source in files::list(&workspace::root().join("examples/frameworks/express"), ".mjs")? {
+        fs::copy(&source, dir.join(source.file_name().unwrap_or_default()))?;
+    }
+    step::run(Command::new("node").current_dir(&dir).args(["--test", "leading.test.mjs"]))
 }
