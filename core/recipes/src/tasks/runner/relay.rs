@@ -233,9 +233,8 @@ impl Relay {
         if !listed.is_empty() {
             self.check_ownership().await?;
         }
-        let mut max_rows = MAX_RELAYED_ROWS;
         while !listed.is_empty() {
-            let (batch, rest) = listed.split_at(batch_len(listed, max_rows));
+            let batch = listed.split_off(..batch_len(listed)).unwrap_or_default();
             let epoch = queue.epoch().await.map_err(|error| error.to_string())?;
             let ids = batch.iter().map(|row| row.id.clone()).collect();
             let rows = self.database.run(Query::Read(ids)).await?;
@@ -254,25 +253,14 @@ impl Relay {
             let count = stored.len();
             self.delete(stored, mark).await?;
             self.budget.on_batch(count);
-            let Some(row) = first_waiting else {
-                listed = rest;
-                max_rows = (2 * max_rows).min(MAX_RELAYED_ROWS);
-                continue;
-            };
-            let lacks_room = error.as_ref().is_some_and(|error| error.is(QuotaExceeded));
-            if lacks_room && batch.len() > 1 {
-                // The servers refuse a request as a whole, so the row may fit on its own.
-                let position = batch.iter().position(|listed| listed.id == row.id);
-                listed = &listed[position.unwrap_or(0)..];
-                max_rows = 1;
-                continue;
+            if let Some(row) = first_waiting {
+                progress.refused = Skipped::like(&row, error.as_ref());
+                if error.as_ref().is_some_and(|error| error.is(QuotaExceeded)) {
+                    self.budget.on_refusal(row);
+                }
+                progress.obstacle = error.map(|error| error.to_string());
+                break;
             }
-            progress.refused = Skipped::like(&row, error.as_ref());
-            progress.obstacle = error.map(|error| error.to_string());
-            if lacks_room {
-                self.budget.on_refusal(row);
-            }
-            break;
         }
         Ok(progress)
     }
@@ -297,12 +285,12 @@ impl Relay {
 }
 
 /// Returns how many of the listed rows form the next batch, which is at least one.
-fn batch_len(listed: &[Listed], max_rows: usize) -> usize {
+fn batch_len(listed: &[Listed]) -> usize {
     let mut bytes = 0_u64;
     let has_room = |row: &&Listed| {
         let before = bytes;
         bytes = bytes.saturating_add(row.size);
         before < MAX_BATCH_BYTES
     };
-    listed.iter().take(max_rows).take_while(has_room).count()
+    listed.iter().take(MAX_RELAYED_ROWS).take_while(has_room).count()
 }
