@@ -75,10 +75,7 @@ impl Probe<'_> {
         match self.admission.admit_to_quota((self.client, self.layout), once(&task)).await {
             Ok(_) => Ok(QuotaVerdict::Fits),
             Err(error) if !error.is(QuotaExceeded) => Err(error),
-            // Both limits have the same error code.
-            Err(error) if error.message().contains("znodes are in use") => {
-                Ok(QuotaVerdict::LacksZnodes)
-            }
+            Err(_) if self.admission.lacks_znodes() => Ok(QuotaVerdict::LacksZnodes),
             Err(_) => Ok(QuotaVerdict::LacksBytes),
         }
     }

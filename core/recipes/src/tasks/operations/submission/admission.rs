@@ -94,6 +94,12 @@ impl Admission {
             _ => Ok(usize::MAX),
         }
     }
+
+    /// Returns `true` if [`Admission::admit_to_quota`] has just refused a task for lack of znodes.
+    pub(crate) fn lacks_znodes(&self) -> bool {
+        let quota = self.quota.as_ref().and_then(|watch| watch.quota.as_ref());
+        quota.is_some_and(|quota| quota.lacks_znodes)
+    }
 }
 
 /// Names the possible limits if the server has had no room for a task. It sends only an error code.

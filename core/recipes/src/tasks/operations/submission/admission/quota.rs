@@ -131,6 +131,8 @@ pub(super) struct HardQuota {
     growth: Usage,
     /// The time at which the usage must be read again, even if some of the share is left.
     expires: Instant,
+    /// Whether the latest refusal was due to the limit on znodes, and not to that on bytes.
+    pub(super) lacks_znodes: bool,
 }
 
 impl HardQuota {
@@ -139,7 +141,14 @@ impl HardQuota {
         let limits = Usage::parse(limits, ["countHardLimit", "byteHardLimit"], UNLIMITED);
         let (owner, share, expires) = (owner.to_owned(), Usage::default(), Instant::now());
         let is_hard = limits.znodes.min(limits.bytes) < UNLIMITED;
-        is_hard.then_some(HardQuota { owner, limits, share, growth: GROWTH, expires })
+        is_hard.then_some(HardQuota {
+            owner,
+            limits,
+            share,
+            growth: GROWTH,
+            expires,
+            lacks_znodes: false,
+        })
     }
 
     /// Returns how many of `tasks` may be sent now, which is at least one.
@@ -199,8 +208,10 @@ impl HardQuota {
         };
         let znodes = reserve(limits.znodes, SMALL_RESERVE.znodes) + waiting * self.growth.znodes;
         let bytes = reserve(limits.bytes, SMALL_RESERVE.bytes) + waiting * self.growth.bytes;
+        let znode_share = share("znodes", limits.znodes, used.znodes, znodes, cost.znodes);
+        self.lacks_znodes = znode_share.is_err();
         self.share = Usage {
-            znodes: share("znodes", limits.znodes, used.znodes, znodes, cost.znodes)?,
+            znodes: znode_share?,
             bytes: share("bytes", limits.bytes, used.bytes, bytes, cost.bytes)?,
         };
         self.expires += READING_LIFETIME;
