@@ -122,7 +122,7 @@ pub(super) fn nearest_existing<'a>(state: &'a StateMachine, path: &str) -> Optio
 pub(super) fn is_known(state: &StateMachine, ids: &[Id]) -> bool {
     ids.iter().any(|id| match id.scheme.as_str() {
         "digest" => state.is_named_in_an_acl(id),
-        scheme => scheme != "ip",
+        scheme => matches!(scheme, "sasl" | "x509" | acl::SUPER_SCHEME),
     })
 }
 
