@@ -4,14 +4,15 @@
 //! server. Tests use it through `pinfold-testkit`.
 
 pub mod environment;
+mod ports;
 mod server;
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use std::net::{TcpStream, ToSocketAddrs};
 use std::process::Command;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
+pub use ports::free_port;
 pub use server::{SUPER_DIGEST, ServerProcess};
 
 /// Options for a JVM that exits before its optimising compiler would have paid for itself.
@@ -25,22 +26,6 @@ pub fn java() -> Command {
     let mut command = Command::new("java");
     command.args(SHORT_LIVED_JVM);
     command
-}
-
-/// Returns an unused loopback port between 20000 and 31999.
-///
-/// The kernel picks ephemeral ports from a higher range, so it never assigns this port to another
-/// socket. Only another caller of this function can take the port before the test binds it.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let start = (std::process::id() as u16).rotate_left(7);
-    loop {
-        let number = NEXT.fetch_add(1, Ordering::Relaxed).wrapping_add(start);
-        let port = 20_000 + number % 12_000;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
 }
 
 /// Sends a four-letter word and returns the complete reply.

@@ -211,7 +211,7 @@ async fn resuming_a_session_requires_its_password() {
 #[tokio::test]
 async fn unreachable_hosts_are_skipped() {
     let server = server();
-    let unreachable = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let unreachable = format!("127.0.0.1:{}", pinfold_testkit::free_port());
     let hosts = format!("{unreachable},{}", server.address());
     for _ in 0..4 {
         let client = Client::connect(options(hosts.clone())).await.unwrap();
@@ -223,12 +223,12 @@ async fn unreachable_hosts_are_skipped() {
 /// If no server is reachable, the error names the hosts that were tried and the last failure.
 #[tokio::test]
 async fn connect_times_out_and_names_the_host() {
-    let unreachable = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let unreachable = format!("127.0.0.1:{}", pinfold_testkit::free_port());
     let limit = Duration::from_millis(50);
-    let config = Options { connect_timeout: limit, ..Options::new(unreachable.to_string()) };
+    let config = Options { connect_timeout: limit, ..Options::new(unreachable.clone()) };
     let error = Client::connect(config).await.unwrap_err();
     assert_eq!((error.name(), error.outcome()), ("NOT_CONNECTED", Outcome::NotApplied));
-    assert!(error.message().contains(&unreachable.to_string()), "{error}");
+    assert!(error.message().contains(&unreachable), "{error}");
 
     // This listener accepts connections but never responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -241,9 +241,9 @@ async fn connect_times_out_and_names_the_host() {
 /// Each call waits for the first connection until its own `connect_timeout` has elapsed.
 #[tokio::test]
 async fn calls_time_out_before_the_first_connection() {
-    let unreachable = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let unreachable = format!("127.0.0.1:{}", pinfold_testkit::free_port());
     let limit = Duration::from_millis(300);
-    let config = Options { connect_timeout: limit, ..Options::new(unreachable.to_string()) };
+    let config = Options { connect_timeout: limit, ..Options::new(unreachable.clone()) };
     let client = Client::start(config, None).unwrap();
     let started = Instant::now();
     let first = client.get("/x");
@@ -254,7 +254,7 @@ async fn calls_time_out_before_the_first_connection() {
     {
         assert_eq!((error.name(), error.outcome()), ("NOT_CONNECTED", Outcome::NotApplied));
         assert_eq!(error.path(), Some("/x"));
-        assert!(error.message().contains(&unreachable.to_string()), "{error}");
+        assert!(error.message().contains(&unreachable), "{error}");
         assert!(started.elapsed() >= waits);
     }
 }
