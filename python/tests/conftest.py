@@ -14,9 +14,10 @@ import inspect
 import itertools
 import os
 import re
+import socket
 import sys
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Any
 
@@ -27,7 +28,7 @@ import pinfold.asyncio
 from pinfold._stream import AsyncStream, Stream
 
 # Installed, the package is found by pytest itself.
-pytest_plugins = ["pinfold.pytest_plugin"]
+pytest_plugins = ["pinfold.pytest_plugin", "report_encoding"]
 
 # The leak check counts the entries of /proc.
 collect_ignore = [] if sys.platform == "linux" else ["test_resources.py"]
@@ -71,6 +72,24 @@ def hosts(address: str) -> str:
     with pinfold.Client(address) as client:
         client.create(root)
     return address + root
+
+
+@pytest.fixture
+def reserve_port() -> Iterator[Callable[[], int]]:
+    """Yields a function that returns a port for a server, which no concurrent test can get."""
+
+    def reserve() -> int:
+        reservation = reservations.enter_context(socket.socket())
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        port: int = reservation.getsockname()[1]
+        # Only Linux lets a server bind a port that is still reserved.
+        if sys.platform != "linux":
+            reservation.close()
+        return port
+
+    with ExitStack() as reservations:
+        yield reserve
 
 
 class Flavour:

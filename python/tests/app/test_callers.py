@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 import subprocess
 import sys
 from collections.abc import Callable
@@ -75,11 +74,12 @@ def test_metrics_count_waiting_from_the_due_time() -> None:
         assert queue.metrics().waited_max_ms < hour_ms
 
 
-def test_restart_of_the_development_server_does_not_stall_a_caller(tmp_path: Path) -> None:
+def test_restart_of_the_development_server_does_not_stall_a_caller(
+    tmp_path: Path, reserve_port: Callable[[], int]
+) -> None:
     source = "import pinfold\napp = pinfold.App('/shop')\napp.task(lambda: 1, name='one')"
     (tmp_path / "tasks.py").write_text(source)
-    with socket.create_server(("127.0.0.1", 0)) as spare:
-        hosts = f"127.0.0.1:{spare.getsockname()[1]}"
+    hosts = f"127.0.0.1:{reserve_port()}"
     command = [
         sys.executable,
         "-m",

@@ -156,7 +156,7 @@ def test_labels_never_make_a_result_too_large() -> None:
 
 
 def test_result_without_its_labels_never_arrives_as_another_class() -> None:
-    value = [Refunded(1)] * 80_000
+    value = [Refunded(10**88)] * 9_900  # Each takes 100 bytes without its label.
     assert pass_on(list[Refunded], value, list[Refunded] | None) == value
     with pytest.raises(Declined, match="too large to record the classes"):
         pass_on(list[Refunded], value, list[Paid | Refunded])

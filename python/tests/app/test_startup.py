@@ -24,7 +24,9 @@ def first():
 {definition} second():
     try:
         print("starting", flush=True)
-        {sleep}(1000)
+        # Python does not notice a signal that arrives just before a sleep until the sleep ends.
+        while True:
+            {sleep}(0.05)
     finally:
         print("interrupted")
 

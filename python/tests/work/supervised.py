@@ -32,7 +32,6 @@ class Supervisor:
             "PINFOLD_PYTHON": sys.executable,
             # The tests start many children, which should not each compile the package.
             "PYTHONDONTWRITEBYTECODE": "",
-            "PYTHONPYCACHEPREFIX": str(directory.parent / "bytecode"),
         }
         self.process = subprocess.Popen(
             [Path(sys.executable).with_name("pinfold"), "work", *arguments],

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import json
 import re
-import socket
 import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -22,11 +21,9 @@ STATES = ("due", "delayed", "blocked", "running")
 
 
 @pytest.fixture
-def server(tmp_path: Path) -> Iterator[tuple[str, int, int]]:
+def server(tmp_path: Path, reserve_port: Callable[[], int]) -> Iterator[tuple[str, int, int]]:
     """Yields the address of a new server, the port of its console and that of its metrics."""
-    any_port = ("127.0.0.1", 0)
-    with socket.create_server(any_port) as one, socket.create_server(any_port) as two:
-        console, metrics = one.getsockname()[1], two.getsockname()[1]
+    console, metrics = reserve_port(), reserve_port()
     settings = [
         "-DtickTime=200",
         "-Dadmin.enableServer=true",

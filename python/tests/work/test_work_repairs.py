@@ -7,7 +7,6 @@ import hashlib
 import json
 import random
 import shutil
-import socket
 import subprocess
 import sys
 import time
@@ -82,10 +81,11 @@ def repairs(app: pinfold.App, hosts: str, console_port: int) -> list[Callable[[]
 
 @pytest.mark.extended
 @pytest.mark.timeout(300)  # It takes 25 s alone, but shares two cores with the simulations.
-def test_each_effect_happens_once_however_often_everything_is_retried(tmp_path: Path) -> None:
+def test_each_effect_happens_once_however_often_everything_is_retried(
+    tmp_path: Path, reserve_port: Callable[[], int]
+) -> None:
     shutil.copy(Path(__file__).with_name("payroll.py"), tmp_path / "tasks.py")
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
+    port = reserve_port()
     with (
         start_server(port) as server,
         closing(pinfold.App("/payroll", server.address)) as app,

@@ -33,7 +33,8 @@ def test_workers_run_only_their_tasks(hosts: str, tmp_path: Path) -> None:
             assert former.result(PATIENCE) == delegate.result(PATIENCE) == "rendered"
             assert export.status().waits_for == "no worker has the function report.export"
             assert slow.find(r"tasks=(.*)") == ['["crash", "draw", "report.render"]']
-        assert not fast.find("report")
+        # As the master, it may warn that the jobs of `report` are waiting for a worker.
+        assert not fast.find(r"tasks=.*report|report\S* t-\d+ .*attempt=")
 
 
 def test_selection_without_a_match_is_an_error(hosts: str, tmp_path: Path) -> None:

@@ -11,7 +11,8 @@
 
 #define ROOT "/c-supervised"
 
-enum { JOBS = 1000, HAZARD_EVERY = 20 };
+/* Each entry of HAZARDS occurs twice. */
+enum { JOBS = 200, HAZARD_EVERY = 20 };
 
 /* A file to which each healthy job appends its number. */
 static int ledger;

@@ -58,13 +58,25 @@ static void test_connection_messages(pinfold_client_t *client)
     EXPECT_OK(pinfold_client_exists(client, "/", NULL, SOON, NULL));
 }
 
+static tally_t cancelled;
+
+static void on_cancelled(void *user_data, const pinfold_reply_t *reply)
+{
+    EXPECT_STATUS(PINFOLD_ERR_CANCELLED, pinfold_reply_status(reply));
+    tally_post(&cancelled);
+}
+
 static void test_task_warnings(pinfold_client_t *client, pinfold_client_t *other)
 {
     EXPECT_OK(pinfold_task_queue_submit(client, "/c-unserved", "", 0, NULL, SOON, NULL));
     EXPECT_OK(pinfold_worker_start(client, "/c-app", "host", 1, NULL, 0, &LISTENER, SOON, NULL));
-    EXPECT_STATUS(PINFOLD_ERR_TIMEOUT, pinfold_worker_start(other, "/c-app", "host", 1, NULL, 0,
-                                                            &LISTENER, 500, NULL));
+    tally_init(&cancelled);
+    EXPECT_OK(pinfold_worker_start_async(other, "/c-app", "host", 1, NULL, 0, &LISTENER,
+                                         on_cancelled, NULL, NULL));
+    uint64_t ticket = pinfold_last_ticket();
     expect_logged(SAME_ID);
+    EXPECT_OK(pinfold_client_cancel(other, ticket));
+    tally_wait(&cancelled);
     expect_logged(NO_MASTER);
     expect_logged(UNSERVED);
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use pinfold_proto::OpCode;
 use pinfold_server::Server;
 use pinfold_storage::{Marked, OsFileSystem};
-use pinfold_testkit::wire::{create, set};
+use pinfold_testkit::wire::{create, handshake, set};
 use pinfold_testkit::{RawClient, ServerProcess, ask, free_port};
 use rustix::process::Signal;
 
@@ -46,9 +46,10 @@ fn acknowledged_writes_survive_sigkill() {
     let mut ephemerals = None;
     for round in 0..6 {
         let mut command = serve(directory.path());
-        command.arg("-Dzookeeper.snapCount=300");
+        command.args(["-Dzookeeper.snapCount=300", "-DmaxSessionTimeout=600000"]);
         let mut program = start(command);
-        let mut client = RawClient::connect(program.address());
+        // The owner of `/alive` sends no pings, so its session must outlast a whole round.
+        let mut client = RawClient::open(program.address(), &handshake(600_000)).unwrap();
         if round == 0 {
             client.create("/n", "");
             client.create_mode("/alive", 1);

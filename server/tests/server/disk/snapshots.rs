@@ -29,7 +29,7 @@ fn serve(dir: &std::path::Path, settings: &[(&str, &str)]) -> Server {
 
 fn three_servers() -> Ensemble {
     let settings = ADMIN_SERVER.map(|(name, value)| format!("{name}={value}\n")).concat();
-    Ensemble::with(3, &format!("{settings}{RATE_LIMIT}=0\n"))
+    Ensemble::with(3, &format!("{settings}{RATE_LIMIT}=0\npinfold.digestEvery=50\n"))
 }
 
 fn snapshot(address: &str) -> HttpReply {
@@ -99,7 +99,7 @@ fn restore_is_replicated_to_every_server() {
     // Write enough records to make the servers compare their state checksums. A server whose state
     // has diverged would shut down at that point.
     let mut client = ensemble.connect(0);
-    for _ in 0..1100 {
+    for _ in 0..150 {
         client.set("/kept", "");
     }
     assert!((0..3).all(|index| ensemble.connect(index).exists("/", false) == ErrorCode::Ok));

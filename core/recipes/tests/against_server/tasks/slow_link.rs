@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{FutureExt, join_all};
-use pinfold_client::{Client, Options};
+use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_recipes::{
     Failure, MasterEvent, PurgeOptions, SubmitOptions, TaskId, TaskOptions, TaskQueue, Worker,
     WorkerOptions, to_json,
@@ -21,6 +21,9 @@ const RECORDS: usize = 32;
 /// The number of records that another request may wait for. It is one or two, unless the test's
 /// own thread is delayed.
 const MAX_RECORDS_AHEAD: usize = 10;
+/// The size of a probe's reply. If a reader skips the payloads, the probes themselves end the
+/// measurement, after about 300 round trips.
+const PROBE_BYTES: usize = 4_000;
 
 /// Returns a large JSON string.
 fn large() -> Bytes {
@@ -42,11 +45,15 @@ fn slow_down(relay: &Relay) {
 /// Runs `reader` on a slow link, and checks how many bytes the session's other requests wait for.
 async fn assert_paced<T>(fixture: &Fixture, name: &str, reader: impl AsyncFnOnce(Client) -> T) {
     let (relay, client) = connect_through_relay(fixture).await;
+    let path = format!("/probe-{name}-");
+    let mode = CreateMode::EphemeralSequential;
+    let created = client.create(&path, vec![0; PROBE_BYTES], mode, &Acl::open_unsafe());
+    let path = created.await.expect(name).path;
     slow_down(&relay);
     let probe = async {
         while relay.replied_bytes() < 4 * RECORD_BYTES {
             let before = relay.replied_bytes();
-            client.exists("/").await.expect(name);
+            client.get(&path).await.expect(name);
             let ahead = (relay.replied_bytes() - before) / RECORD_BYTES;
             assert!(ahead <= MAX_RECORDS_AHEAD, "{name}: a request waited for {ahead} records");
         }
