@@ -19,11 +19,11 @@ fn tools(words: &[&str]) -> (Vec<&'static str>, Vec<&'static str>) {
         _ if has("--help") || has("-h") => {}
         ["demo", ..] => required.extend([&["python3"], NODE].concat()),
         ["test"] | ["test", "--extended" | "--all"] => {
-            required.extend([&["clippy", "rustfmt"], RUST_TESTS].concat());
-            optional.extend([&[PYTHON_VENV, "c++", "cmake", "make", "java", "mvn"], NODE].concat());
+            required.extend([&["clippy"], RUST_TESTS].concat());
+            optional.extend([&[PYTHON_VENV, "c++", "cmake", "make"], NODE].concat());
             if words.len() > 1 {
-                required.push("git");
-                optional.extend(["ip", "micromamba"]);
+                required.extend(["git", "rustfmt"]);
+                optional.extend(["clang++", "ip", "java", "micromamba", "mvn"]);
             }
         }
         ["test", ..] if has("rust") => required.extend(RUST_TESTS),

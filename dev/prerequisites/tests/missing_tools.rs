@@ -14,7 +14,7 @@ fn run(subcommand: &str, programs: &[&str], is_ci: bool) -> (bool, String) {
         symlink(stub, dir.path().join(name)).unwrap();
     }
     let mut command = Command::new(env!("CARGO_BIN_EXE_pinfold-prerequisites"));
-    command.arg(subcommand).env("PATH", dir.path()).env("CI", is_ci.to_string());
+    command.args(subcommand.split(' ')).env("PATH", dir.path()).env("CI", is_ci.to_string());
     let output = command.env("CARGO", find_on_path("echo").unwrap()).output().unwrap();
     let has_built = output.stdout.starts_with(b"run --bin xtask");
     assert_eq!(has_built, output.status.success());
@@ -39,4 +39,13 @@ fn optional_tool_stops_the_tests_only_in_ci() {
         assert_eq!(has_built, !is_ci);
         assert!(messages.contains("`sudo apt-get install python3-venv`"), "{messages}");
     }
+}
+
+#[test]
+fn only_the_extended_tests_need_java() {
+    let programs = "bash c++ clippy-driver cmake make node npm ps python3 script xz";
+    let programs = Vec::from_iter(programs.split(' '));
+    assert_eq!(run("test", &programs, true), (true, String::new()));
+    let (_, messages) = run("test --extended", &programs, true);
+    assert!(messages.contains("java is missing"), "{messages}");
 }

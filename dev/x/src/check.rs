@@ -22,7 +22,7 @@ pub(crate) struct Args {
     /// Fix the problems that the tools can fix, and report the rest
     #[arg(long)]
     fix: bool,
-    /// Do not run clippy on the test harnesses and the Kotlin library
+    /// Do not run clippy on the test harnesses, the generator and the Kotlin library
     #[arg(long)]
     no_harnesses: bool,
     /// Run deny and include known vulnerabilities; downloads the RustSec database from GitHub

@@ -62,11 +62,18 @@ pub fn output(command: &mut Command) -> Result<String> {
 
 /// Runs a command like [`run`], and also passes each line of its standard output to `inspect`.
 pub(crate) fn run_inspecting(command: &mut Command, mut inspect: impl FnMut(&str)) -> Result<()> {
+    run_reading(command, |line| {
+        println!("{line}");
+        inspect(line);
+    })
+}
+
+/// Runs a command like [`run`], but passes each line of its standard output to `read` instead of
+/// printing it.
+pub(crate) fn run_reading(command: &mut Command, mut read: impl FnMut(&str)) -> Result<()> {
     let mut child = command.stdout(Stdio::piped()).spawn().with_context(|| describe(command))?;
     for line in BufReader::new(child.stdout.take().expect("stdout is piped")).split(b'\n') {
-        let line = String::from_utf8_lossy(&line?).into_owned();
-        println!("{line}");
-        inspect(&line);
+        read(&String::from_utf8_lossy(&line?));
     }
     let status = child.wait()?;
     ensure!(status.success(), "{}: {status}", describe(command));
@@ -191,11 +198,18 @@ pub fn fail_if_any(failures: &[String]) -> Result<()> {
     Ok(())
 }
 
+/// Merges several results into one, whose error lists every failure.
+pub(crate) fn combine(results: impl IntoIterator<Item = Result<()>>) -> Result<()> {
+    let errors = results.into_iter().filter_map(Result::err);
+    fail_if_any(&errors.map(|error| format!("{error:#}")).collect::<Vec<_>>())
+}
+
 /// Appends a line to the report file. Returns `false` if there is no report or the write fails.
 fn append_to_report(line: &str) -> bool {
     let Some(path) = std::env::var_os(REPORT_VARIABLE) else { return false };
     let file = OpenOptions::new().create(true).append(true).open(path);
-    file.and_then(|mut file| writeln!(file, "{line}")).is_ok()
+    // A single write keeps the lines of several threads from interleaving.
+    file.and_then(|mut file| file.write_all(format!("{line}\n").as_bytes())).is_ok()
 }
 
 /// Returns the flag that makes the warnings of a C or Java compiler errors, but only in CI. A newer

@@ -4,7 +4,10 @@
 //! determines which run in parallel.
 
 mod deadline;
+pub mod executables;
+pub mod parallel;
 mod parts;
+mod progress;
 pub mod tally;
 
 use crate::build::{cache, workspace};
@@ -27,7 +30,7 @@ To run a single test, name its part and pass a filter after `--`:
   cargo x test kotlin -- HeldTest            CLASS or CLASS#METHOD
   cargo x test sim -- --debug --seeds 7..8   Options of the part's command (see --list)";
 
-/// Run the linters and the tests of Rust, Python, Node and C, or only the named parts
+/// Run clippy and the tests of Rust, Python, Node and C, or only the named parts
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -37,7 +40,7 @@ pub(crate) struct Args {
     /// List the parts with their commands and exit
     #[arg(long)]
     list: bool,
-    /// Run the other parts instead: Kotlin, C++, faults, compatibility and packages
+    /// Run the other parts instead: linters, Kotlin, C++, faults, compatibility and packages
     #[arg(long, conflicts_with_all = ["parts", "all"])]
     extended: bool,
     /// Run the long form of every part, with more seeds, rounds and suites; takes several hours
@@ -131,7 +134,8 @@ impl Runner<'_> {
         let (name, started) = (part.name, Instant::now());
         eprintln!("==== {} s: starting {name}: {}", self.seconds(), part.description);
         let (log, report) = (self.dir.join(name), self.dir.join(format!("{name}.report")));
-        let result = self.run_command(part, &log, &report);
+        let show = |line: &str| eprintln!("     {} s: {name}: {line}", self.seconds());
+        let result = progress::follow(&log, show, || self.run_command(part, &log, &report));
         let mut report = Report::read(&report);
         // If a part fails without reporting a failed test, we count one failure. If a part succeeds
         // without reporting or skipping any test, we count one pass, unless the user gave

@@ -5,6 +5,7 @@ mod programs;
 
 use crate::build::target::{OperatingSystem, Target};
 use crate::build::workspace;
+use crate::test::parallel;
 use crate::{files, step};
 use anyhow::Result;
 use clap::ValueEnum;
@@ -15,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(crate) use programs::package_flags;
+pub use programs::{Test, tests};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The number in the library's soname or install name. `bindings/c/build.rs` sets both.
@@ -89,24 +91,34 @@ pub(crate) fn run(args: Args) -> Result<()> {
     if args.test { test(&prefix, is_selected) } else { Ok(()) }
 }
 
+/// A test, which takes the prefix of the installed library.
+type Check = Box<dyn Fn(&Path) -> Result<()> + Send>;
+
 /// Runs the selected tests against the library installed at `prefix`.
 fn test(prefix: &Path, is_selected: impl Fn(&str) -> bool) -> Result<()> {
-    let mut failures = Vec::new();
-    let mut run = |name: &str, test: &dyn Fn() -> Result<()>| {
-        if is_selected(name) {
-            // Printed before the test starts, so that the log names a test that hangs.
-            eprintln!("running {name}");
-            step::record_result(name, test(), &mut failures);
-        }
-    };
-    run("symbols", &|| checks::symbols(prefix));
-    run("headers", &|| checks::headers(prefix));
-    run("members.cpp", &|| checks::members(prefix));
-    for program in programs::tests()? {
-        run(&program.name(), &|| program.run(prefix));
+    let mut checks: Vec<(String, Check)> = vec![
+        ("symbols".to_owned(), Box::new(checks::symbols)),
+        ("headers".to_owned(), Box::new(checks::headers)),
+        ("members.cpp".to_owned(), Box::new(checks::members)),
+        ("cmake".to_owned(), Box::new(checks::cmake)),
+    ];
+    for program in tests(&workspace::root(), &programs::output_dir()?)? {
+        checks.push((program.name(), Box::new(move |prefix| program.run(prefix))));
     }
-    run("cmake", &|| checks::cmake(prefix));
-    step::fail_if_any(&failures)
+    checks.retain(|(name, _)| is_selected(name));
+    let failures = parallel::map(parallel::per_core(1), checks, |(name, check)| {
+        // Printed before the test starts, so that the log names a test that hangs.
+        eprintln!("running {name}");
+        let mut failures = Vec::new();
+        step::record_result(&name, check(prefix), &mut failures);
+        failures
+    });
+    step::fail_if_any(&failures.concat())
+}
+
+/// Builds the library in the development profile and installs it under `prefix`.
+pub fn install_development(prefix: &Path) -> Result<()> {
+    install(&build(false)?, prefix, false)
 }
 
 /// Compiles a C source file against the development build of the library.
@@ -124,7 +136,7 @@ pub fn compile_optimised(source: &Path) -> Result<PathBuf> {
 fn compile_against(built: &Path, strip: bool, source: &Path, flags: &[&str]) -> Result<PathBuf> {
     let prefix = built.join("capi");
     install(built, &prefix, strip)?;
-    programs::compile(&prefix, source, Linkage::Shared, flags)
+    programs::compile(&prefix, source, &programs::output_dir()?, Linkage::Shared, flags)
 }
 
 /// Returns a command that runs the C compiler (`$CC` or `cc`) in C11 mode.

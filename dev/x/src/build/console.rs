@@ -1,9 +1,8 @@
 //! `cargo x test console`: tests the server's web console in a real browser.
 
-use crate::build::{debian, node, workspace};
+use crate::build::{node, workspace};
 use crate::{files, step};
 use anyhow::Result;
-use std::path::PathBuf;
 use std::process::Command;
 
 /// The executable names under which Chromium may be installed.
@@ -13,7 +12,7 @@ pub(crate) fn run() -> Result<()> {
     if step::skip_without(node::TOOLS, "the console tests") {
         return Ok(());
     }
-    let Some(browser) = browser() else {
+    let Some(browser) = BROWSERS.into_iter().find_map(step::find_on_path) else {
         step::skip("the console tests", "chromium is not on the PATH");
         return Ok(());
     };
@@ -29,9 +28,4 @@ pub(crate) fn run() -> Result<()> {
     step::run(tests.env("PINFOLD_PICTURES", &screenshots))?;
     println!("screenshots are in {}", screenshots.display());
     Ok(())
-}
-
-/// Returns the path of Chromium. When running as root on Debian, installs it if it is missing.
-fn browser() -> Option<PathBuf> {
-    debian::find_or_install(&BROWSERS, &["chromium", "fonts-dejavu-core"])
 }

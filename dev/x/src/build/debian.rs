@@ -79,7 +79,7 @@ pub(crate) fn mirror() -> Result<String> {
 
 /// Runs an `apt-get` command. If it fails, updates the package lists and retries once, because a
 /// fresh machine has no lists yet.
-pub(super) fn run_apt(command: &mut Command) -> Result<()> {
+fn run_apt(command: &mut Command) -> Result<()> {
     if step::output(command).is_err() {
         step::output(Command::new("apt-get").args(["-q", "update"]))?;
         step::output(command)?;
@@ -92,19 +92,4 @@ pub fn find_file(dir: &Path, name: &str) -> Option<PathBuf> {
     files::list(dir, "").ok()?.into_iter().find_map(|path| {
         if path.is_dir() { find_file(&path, name) } else { path.ends_with(name).then_some(path) }
     })
-}
-
-/// Returns the path of the first of `programs` that is on the `PATH`. If there is none and this
-/// process runs as root on Debian, it installs `packages` first.
-pub(crate) fn find_or_install(programs: &[&str], packages: &[&str]) -> Option<PathBuf> {
-    let find = || programs.iter().find_map(|name| step::find_on_path(name));
-    if find().is_none() && rustix::process::getuid().is_root() && step::is_on_path("apt-get") {
-        eprintln!("installing {} from Debian", packages.join(", "));
-        let mut install = Command::new("apt-get");
-        // Another part of the tests may be installing packages at the same time.
-        install.args(["-q", "-o", "DPkg::Lock::Timeout=600", "install", "-y"]);
-        install.arg("--no-install-recommends").args(packages);
-        run_apt(install.env("DEBIAN_FRONTEND", "noninteractive")).ok()?;
-    }
-    find()
 }

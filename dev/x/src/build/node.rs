@@ -8,6 +8,7 @@ use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::files;
 use crate::step::{self, Platform, Steps};
+use crate::test::parallel;
 use anyhow::Result;
 use fs_err as fs;
 use std::env::consts::{DLL_PREFIX, DLL_SUFFIX};
@@ -95,6 +96,27 @@ pub fn released_modules(commit: &str) -> Result<PathBuf> {
     Ok(entry.join("node_modules"))
 }
 
+/// Replaces the package in the sources of `release` with the current build, and keeps its tests.
+pub fn replace_released_package(release: &Release) -> Result<()> {
+    prepare()?;
+    dependencies()?;
+    let current = package();
+    let released = release.path("node");
+    // Node resolves links, and the tests expect the package's files beside their own directory.
+    let mut sources = files::list(&current, "")?;
+    sources.retain(|path| path.is_file());
+    for dir in ["dist", "native", "src"] {
+        files::remove_dir(&released.join(dir))?;
+        sources.extend(files::below(&current.join(dir))?);
+    }
+    for source in sources {
+        let copy = released.join(source.strip_prefix(&current)?);
+        files::replace(&copy, |path| Ok(fs::copy(&source, path).map(drop)?))?;
+    }
+    files::symlink(&current.join("node_modules"), &released.join("node_modules"))?;
+    files::symlink(&released, &release.path("examples/node_modules/pinfold"))
+}
+
 fn package() -> PathBuf {
     workspace::root().join("node")
 }
@@ -173,16 +195,32 @@ fn tsc(project: &str) -> Result<Command> {
     Ok(command)
 }
 
+/// Returns a `node --test` command for the package in `dir` that runs several files at once.
+pub fn test_runner(dir: &Path) -> Command {
+    let mut command = Command::new("node");
+    command.current_dir(dir).args(["--expose-gc", "--test"]);
+    command.arg(format!("--test-concurrency={}", parallel::per_core(1)));
+    // No test needs these certificates, and parsing them triples the start-up time of Node.
+    command.env_remove("NODE_EXTRA_CA_CERTS");
+    command
+}
+
+/// Returns the test files of the package in `dir`.
+pub fn test_files(dir: &Path) -> Result<Vec<PathBuf>> {
+    let tests = dir.join("test");
+    let mut files = files::list(&tests, ".test.mjs")?;
+    for subdirectory in files::list(&tests, "")?.iter().filter(|path| path.is_dir()) {
+        files.extend(files::list(subdirectory, ".test.mjs")?);
+    }
+    Ok(files)
+}
+
 fn test(filter: &str) -> Result<()> {
     let report = tempfile::NamedTempFile::new()?;
-    let mut command = Command::new("node");
-    command.current_dir(package()).args(["--expose-gc", "--test", "--test-concurrency=1"]);
+    let mut command = test_runner(&package());
     command.args(["--test-reporter=spec", "--test-reporter-destination=stdout"]);
     command.args(["--test-reporter=tap", "--test-reporter-destination"]).arg(report.path());
-    let mut files = files::list(&package().join("test"), ".test.mjs")?;
-    for dir in files::list(&package().join("test"), "")?.iter().filter(|path| path.is_dir()) {
-        files.extend(files::list(dir, ".test.mjs")?);
-    }
+    let mut files = test_files(&package())?;
     // These tests skip themselves.
     step::omit_unless(Platform::Linux, "the Node tests of threads");
     let matches =

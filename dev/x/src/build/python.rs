@@ -3,6 +3,7 @@
 use crate::build::{cache, workspace};
 use crate::files;
 use crate::step::{self, Platform, Steps};
+use crate::test::parallel;
 use anyhow::Result;
 use std::env::consts::DLL_SUFFIX;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -37,6 +38,7 @@ const TEST_REQUIREMENTS: &[&str] = &[
     PYDANTIC,
     PYTEST,
     PYTEST_TIMEOUT,
+    "pytest-xdist==3.8.0",
     // Alpine and many containers have no time zone database.
     "tzdata==2025.2",
 ];
@@ -72,7 +74,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     steps.next("running pytest");
     // conftest.py leaves out these tests.
     step::omit_unless(Platform::Linux, "the Python tests of resource leaks");
-    pytest(&python, &args.pytest)
+    test(&python, &args.pytest)
 }
 
 /// Builds the package in the development profile and returns an interpreter that can import it.
@@ -83,8 +85,8 @@ pub fn interpreter() -> Result<PathBuf> {
     step::once(&INTERPRETER, || install(&workspace::library("pinfold-python")?, "python", &[]))
 }
 
-/// Like [`interpreter`], but with [`TEST_REQUIREMENTS`]. `target/venv` links to the environment.
-fn test_interpreter() -> Result<PathBuf> {
+/// Like [`interpreter`], but with the tests' requirements. `target/venv` links to the environment.
+pub fn test_interpreter() -> Result<PathBuf> {
     let built = workspace::library("pinfold-python")?;
     let python = install(&built, "python-tests", TEST_REQUIREMENTS)?;
     let environment = python.ancestors().nth(2).expect("the interpreter is in bin/");
@@ -141,9 +143,22 @@ fn check_stubs(python: &Path) -> Result<()> {
     step::run(stubtest.args(["--allowlist", "tests/stubtest-allowlist.txt"]))
 }
 
-fn pytest(python: &Path, arguments: &[String]) -> Result<()> {
+/// Returns a command that runs the tests of the package in `dir` in several processes.
+pub fn pytest(python: &Path, dir: &Path) -> Command {
     let mut command = Command::new(python);
-    command.current_dir(package()).args(["-m", "pytest", "--quiet"]).args(arguments);
+    command.current_dir(dir).args(["-m", "pytest", "--quiet", "--dist=worksteal"]);
+    command.arg(format!("--numprocesses={}", parallel::per_core(3)));
+    // The tests start hundreds of interpreters, which should not each compile the package.
+    command.env_remove("PYTHONDONTWRITEBYTECODE");
+    command
+}
+
+fn test(python: &Path, arguments: &[String]) -> Result<()> {
+    let mut command = pytest(python, &package());
+    if !arguments.is_empty() {
+        // A few tests start sooner in one process, where `-s` and `--pdb` also work.
+        command.arg("--numprocesses=0").args(arguments);
+    }
     let mut summary = String::new();
     let result = step::run_inspecting(&mut command, |line| {
         if line.contains(" passed") || line.contains(" failed") {

@@ -19,12 +19,13 @@ const CLIPPY: &str = "clippy-driver";
 const FEATURES: &str = "pinfold-features";
 
 /// The packages that `cargo x test` leaves to the extended tests.
-pub(crate) const HARNESSES: [&str; 7] = [
+pub(crate) const HARNESSES: [&str; 8] = [
     "pinfold-bench",
     "pinfold-chaos",
     "pinfold-conformance",
     "pinfold-demo",
     "pinfold-fuzz",
+    "pinfold-gen",
     "pinfold-sim",
     "pinfold-uniffi",
 ];

@@ -5,7 +5,7 @@
 
 use crate::build::{cache, maven, node, python, workspace};
 use crate::guides::observability;
-use crate::step::{self, Platform};
+use crate::step::{self, Platform, combine};
 use anyhow::Result;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -129,10 +129,4 @@ fn tool(python: &Path, name: &str) -> Command {
     let mut command = Command::new(python.with_file_name(name));
     command.current_dir(workspace::root());
     command
-}
-
-/// Merges the results of several tools into one error that names every tool that failed.
-fn combine(results: impl IntoIterator<Item = Result<()>>) -> Result<()> {
-    let errors = results.into_iter().filter_map(Result::err);
-    step::fail_if_any(&errors.map(|error| format!("{error:#}")).collect::<Vec<_>>())
 }

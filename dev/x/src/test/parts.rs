@@ -29,23 +29,25 @@ pub(super) struct Part {
 /// The level that `cargo x test` runs.
 pub(super) const BASIC: &[Stage] = &[
     Stage { lanes: &[&[CLIPPY]], shared: &[] },
-    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE], shared: &[CHECK, SIMULATION] },
+    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE], shared: &[] },
 ];
 
 /// The level that `cargo x test --extended` runs.
 pub(super) const EXTENDED: &[Stage] = &[
-    Stage { lanes: &[&[HARNESS_CLIPPY], &[DENY]], shared: &[] },
+    Stage { lanes: &[&[HARNESS_CLIPPY], &[DENY, CHECK]], shared: &[] },
+    // The released tests occupy all cores, and their time limits cannot be raised.
+    Stage { lanes: &[&[RELEASED]], shared: &[] },
     Stage {
         lanes: &[KOTLIN_LANE, CROSS_LANGUAGE_LANE, COMPUTE_LANE, WAITING_LANE],
         shared: SERVER_PARTS,
     },
 ];
 
-const CHECK: Part = Part::new("check", "Run the formatters, linters and type checkers")
-    .runs("check rustfmt python javascript kotlin shell tidy");
-const CLIPPY: Part =
-    Part::new("clippy", "Build the product with clippy, and check generated files")
-        .runs("check --no-harnesses clippy generated");
+const CHECK: Part =
+    Part::new("check", "Run the formatters, linters and type checkers, and check generated files")
+        .runs("check rustfmt python javascript kotlin shell generated tidy");
+const CLIPPY: Part = Part::new("clippy", "Build the product and its tests with clippy")
+    .runs("check --no-harnesses clippy");
 const PYTHON: Part = Part::new("python", "Test the Python package")
     .runs("build python --test")
     .arguments_after("--");
@@ -65,16 +67,15 @@ const C_LANE: &[Part] = &[
         .runs("part examples --languages rust,python,node,c"),
 ];
 
-/// One seed takes several seconds, so a normal run has only a few.
-const SIMULATION: Part = Part::new("sim", "Simulate ensembles and clients under faults")
-    .runs("sim")
-    .options("--debug --seeds 2..4", "--seeds 0..1000");
-
 const HARNESS_CLIPPY: Part =
     Part::new("harness-clippy", "Build the test harnesses with clippy").runs("check clippy");
 const DENY: Part =
     Part::new("deny", "Check the licences, sources and macOS libraries of the dependencies")
         .runs("check deny");
+const RELEASED: Part =
+    Part::new("released", "Check that the APIs, tests and data of released versions still work")
+        .runs("conformance released")
+        .options("--quick", "");
 
 /// The parts that use the Kotlin package, which is built in place.
 const KOTLIN_LANE: &[Part] = &[
@@ -90,9 +91,6 @@ const KOTLIN_LANE: &[Part] = &[
 
 /// The parts that compile the same C programs.
 const CROSS_LANGUAGE_LANE: &[Part] = &[
-    Part::new("released", "Check that the APIs and data of released versions still work")
-        .runs("conformance released")
-        .options("--quick", ""),
     Part::new("conformance", "Test every language and the wire protocol on both servers")
         .runs("conformance"),
     Part::new("older", "Test the client on older Apache ZooKeeper releases")
@@ -173,6 +171,9 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("planted-bugs", "Check that the simulation finds every planted bug")
         .runs("part planted-bugs")
         .arguments_after("--"),
+    Part::new("sim", "Simulate ensembles and clients under faults")
+        .runs("sim")
+        .options("--quick-build --seeds 2..4", "--seeds 0..1000"),
     Part::new("sim-requests", "Simulate ensembles and clients under faults, with more seeds")
         .runs("sim")
         .options("--quick-build --seeds 4..6", "--seeds 1000..1100"),

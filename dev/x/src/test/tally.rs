@@ -1,5 +1,6 @@
 //! Runs `cargo test` and adds up the results of all test binaries.
 
+use super::executables;
 use crate::build::workspace;
 use crate::step::{self, Platform};
 use anyhow::Result;
@@ -23,15 +24,27 @@ pub(crate) struct Filter {
 }
 
 pub(crate) fn run_workspace(args: Args) -> Result<()> {
-    let packages: &[&str] = if args.harnesses { &workspace::HARNESSES } else { &[] };
-    let mut test = workspace::development("test", packages);
-    if !args.harnesses {
-        // `cfg` attributes leave out these tests.
-        step::omit_unless(Platform::Linux, "the Rust tests of /proc, daemons and deleted files");
-        step::omit_unless(Platform::Glibc, "the Rust tests of terminals");
-        test.args(workspace::HARNESSES.iter().flat_map(|name| ["--exclude", name]));
+    let arguments = args.filter.arguments;
+    if args.harnesses {
+        let mut test = workspace::development("test", &workspace::HARNESSES);
+        return run_and_count(test.arg("--no-fail-fast").args(arguments));
     }
-    run_and_count(test.arg("--no-fail-fast").args(args.filter.arguments))
+    // `cfg` attributes leave out these tests.
+    step::omit_unless(Platform::Linux, "the Rust tests of /proc, daemons and deleted files");
+    step::omit_unless(Platform::Glibc, "the Rust tests of terminals");
+    if arguments.is_empty() {
+        executables::run(product_tests)
+    } else {
+        run_and_count(executables::set_threads(product_tests().args(arguments)))
+    }
+}
+
+/// Returns a `cargo test` command for all packages except the harnesses.
+fn product_tests() -> Command {
+    let mut test = workspace::development("test", &[]);
+    test.args(workspace::HARNESSES.iter().flat_map(|name| ["--exclude", name]));
+    test.arg("--no-fail-fast");
+    test
 }
 
 pub(crate) fn run_planted_bugs(filter: Filter) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use crate::build::binary::Binary;
 use crate::build::target::Target;
-use crate::build::{debian, workspace};
+use crate::build::workspace;
 use crate::step;
 use anyhow::{Result, ensure};
 use fs_err as fs;
@@ -62,7 +62,6 @@ pub(super) fn members(prefix: &Path) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let source = dir.path().join("members.cpp");
     fs::write(&source, text + "}\n")?;
-    debian::find_or_install(&["clang++"], &["clang"]);
     for compiler in ["c++", "clang++"] {
         if step::skip_without(&[compiler], format!("the members of pinfold.hpp with {compiler}")) {
             continue;
