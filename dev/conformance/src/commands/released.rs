@@ -4,7 +4,8 @@
 //! the current API, using the usual tool of each language. No such tool exists for command-line
 //! flags, settings, HTTP routes and format versions. We compare those with lists in
 //! `dev/conformance/released`. That directory also holds data from the released servers. The
-//! current server must be able to open this data.
+//! current server must be able to open this data. Finally, the tests of the newest release must
+//! pass against the current build.
 
 mod c;
 mod cli;
@@ -17,6 +18,7 @@ mod rust;
 mod settings;
 mod shared_queue;
 mod stored;
+mod suites;
 
 pub(crate) use stored::tree;
 
@@ -24,6 +26,7 @@ use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 use std::fs;
 use std::path::{Path, PathBuf};
+use suites::Suite;
 use xtask::build::release::{RELEASES, Release};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
@@ -82,7 +85,7 @@ const ACCEPTED: &[(&str, &str)] = &[
 pub(crate) struct Args {
     /// Run only these checks [default: all]
     checks: Vec<Check>,
-    /// Skip rust-api and shared-queue, which compile the releases on their first run
+    /// Skip c-tests, and rust-api and shared-queue, which compile the releases on their first run
     #[arg(long, conflicts_with = "checks")]
     quick: bool,
     /// Add the current flags, settings and format versions to the lists of the newest release
@@ -92,6 +95,14 @@ pub(crate) struct Args {
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Check {
+    /// Run the newest release's Python tests
+    PythonTests,
+    /// Run the newest release's Node tests
+    NodeTests,
+    /// Run the newest release's C tests
+    CTests,
+    /// Run the newest release's tests of the pinfold program
+    CliTests,
     /// Compare the C header with abidiff, and look for the released symbols in the library
     C,
     /// Compare the Python package with griffe
@@ -119,6 +130,12 @@ enum Check {
 /// Compares the working tree with one release and returns a message for each incompatibility.
 type Comparison = Box<dyn Fn(&Release) -> Result<Vec<String>>>;
 
+/// A check that is ready to run.
+enum Prepared {
+    Comparison(Comparison),
+    Suite(Suite),
+}
+
 pub(crate) fn run(args: Args) -> Result<()> {
     if args.write {
         list::record(cli::LIST, cli::entries()?)?;
@@ -128,54 +145,72 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let mut checks = args.checks;
     if checks.is_empty() {
         checks.extend(Check::value_variants());
-        checks.retain(|check| !args.quick || !matches!(check, Check::RustApi | Check::SharedQueue));
+    }
+    if args.quick {
+        checks
+            .retain(|check| !matches!(check, Check::CTests | Check::RustApi | Check::SharedQueue));
     }
     let releases = RELEASES.iter().copied().map(Release::extract).collect::<Result<Vec<_>>>()?;
-    let (mut steps, mut failures) = (Steps::new(checks.len()), Vec::new());
+    // The suites replace parts of the sources, so they need a copy that no comparison reads.
+    let newest = Release::extract(RELEASES[RELEASES.len() - 1])?;
+    let mut steps = Steps::new(checks.len());
+    let mut failures = Vec::new();
+    let mut running = Vec::new();
     for check in checks {
-        let value = check.to_possible_value().expect("no check is hidden");
-        let name = value.get_name();
-        steps.next(name);
+        let name = check.name();
+        steps.next(&name);
         if let Some(reason) = check.missing_tool() {
             step::skip(format!("the {name} compatibility check"), reason);
             continue;
         }
-        match check.prepare() {
-            Ok(compare) => {
+        match check.prepare(&newest) {
+            Ok(Prepared::Comparison(compare)) => {
                 for release in &releases {
                     let outcome = compare(release).and_then(|found| verdict(release, found));
-                    step::record_result(
-                        &format!("{name} {}", release.commit),
-                        outcome,
-                        &mut failures,
-                    );
+                    let label = format!("{name} {}", release.commit);
+                    step::record_result(&label, outcome, &mut failures);
                 }
             }
-            Err(error) => step::record_result(name, Err(error), &mut failures),
+            Ok(Prepared::Suite(suite)) => {
+                let label = format!("{name} {}", newest.commit);
+                running.push((label, std::thread::spawn(move || suites::run(&name, suite))));
+            }
+            Err(error) => step::record_result(&name, Err(error), &mut failures),
         }
     }
-    if !failures.is_empty() {
-        bail!("{}", failures.join("\n"));
+    for (label, thread) in running {
+        eprintln!("waiting for {label}");
+        step::record_result(&label, thread.join().expect("a suite does not panic"), &mut failures);
     }
-    Ok(())
+    step::fail_if_any(&failures)
 }
 
 impl Check {
+    fn name(self) -> String {
+        self.to_possible_value().expect("no check is hidden").get_name().to_owned()
+    }
+
     /// Returns the reason why this machine cannot run the check, if there is one.
     fn missing_tool(self) -> Option<&'static str> {
         match self {
             Check::C if !step::is_on_path("abidiff") && !step::is_on_path("apt-get") => {
                 Some("neither abidiff nor apt-get is on the PATH")
             }
-            Check::Python if !step::is_on_path("python3") => Some("python3 is not on the PATH"),
-            Check::Node => xtask::build::node::unavailable_reason(),
+            Check::Python | Check::PythonTests if !step::is_on_path("python3") => {
+                Some("python3 is not on the PATH")
+            }
+            Check::Node | Check::NodeTests => xtask::build::node::unavailable_reason(),
             _ => None,
         }
     }
 
     /// Installs the check's tools and does the work that all releases share.
-    fn prepare(self) -> Result<Comparison> {
-        match self {
+    fn prepare(self, newest: &Release) -> Result<Prepared> {
+        let comparison = match self {
+            Check::PythonTests => return suites::python(newest).map(Prepared::Suite),
+            Check::NodeTests => return suites::node(newest).map(Prepared::Suite),
+            Check::CTests => return suites::c(newest).map(Prepared::Suite),
+            Check::CliTests => return suites::cli(newest).map(Prepared::Suite),
             Check::C => c::prepare(),
             Check::Python => python::prepare(),
             Check::Node => node::prepare(),
@@ -187,7 +222,8 @@ impl Check {
             Check::Formats => formats::prepare(),
             Check::Stored => stored::prepare(),
             Check::SharedQueue => shared_queue::prepare(),
-        }
+        };
+        comparison.map(Prepared::Comparison)
     }
 }
 

@@ -37,12 +37,12 @@ const HAS_ONLY: &str = "has only the";
 /// The other crates that the released examples use.
 const EXAMPLE_DEPENDENCIES: &[&str] = &["bytes", "serde_json", "tokio"];
 
-/// Type-checks the released examples against the libraries that the workspace has already built.
-pub(super) fn prepare_examples() -> Result<Comparison> {
+/// Builds the product and the test kit, and returns the arguments with which rustc finds `crates`.
+pub(super) fn extern_arguments(crates: &[&str]) -> Result<Vec<String>> {
     // We run the same build twice. The second run compiles nothing, but its JSON output contains
     // the paths of the libraries.
-    workspace::build()?;
-    let mut build = workspace::development("build", &[]);
+    let mut build = workspace::development("build", &["pinfold", "pinfold-testkit"]);
+    step::run(build.arg("--lib"))?;
     let messages = step::output(build.arg("--message-format=json"))?;
     let mut libraries = Vec::new();
     for message in Message::parse_stream(messages.as_bytes()) {
@@ -51,13 +51,19 @@ pub(super) fn prepare_examples() -> Result<Comparison> {
         libraries.extend(rlib.map(|rlib| (artifact.target.name, artifact.features.len(), rlib)));
     }
     let mut arguments = vec![format!("-Ldependency={}/deps", workspace::debug_dir()?.display())];
-    for name in CRATES.iter().chain(EXAMPLE_DEPENDENCIES) {
+    for name in crates {
         // If a build script also uses a crate, cargo builds a second copy with fewer features. We
         // pick the copy with the most features.
         let library = libraries.iter().filter(|(other, ..)| other == name).max();
         let (.., rlib) = library.with_context(|| format!("the build did not produce {name}"))?;
         arguments.push(format!("--extern={name}={rlib}"));
     }
+    Ok(arguments)
+}
+
+/// Type-checks the released examples against the current libraries.
+pub(super) fn prepare_examples() -> Result<Comparison> {
+    let arguments = extern_arguments(&[CRATES, EXAMPLE_DEPENDENCIES].concat())?;
     Ok(Box::new(move |release| {
         let (output, mut errors) = (tempfile::tempdir()?, Vec::new());
         let mut examples = files::below(&release.path("examples"))?;

@@ -3,7 +3,8 @@
 //! An archive is named `COMMIT-KIND.tar.gz` or `.tar.xz`. It contains an `expected.json` and a file
 //! `N.cfg` for each server. It also contains either the data directories, as the servers left them
 //! when they were killed, or a directory `backup` that `pinfold backup` created. The later
-//! archives add `till.db`, the outbox of the App that `till.py` describes.
+//! archives add `till.db`, the outbox of the App that `till.py` describes, and the App of
+//! `turns.py`.
 
 use super::{Comparison, fixtures, read};
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -18,14 +19,15 @@ use pinfold_testkit::process::SUPER_DIGEST;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
 use xtask::build::{python, workspace};
 use xtask::files;
 use xtask::step;
+use xtask::test::parallel;
 
 /// The credentials of the super user, who can read every znode.
 const SUPER_USER: &str = "super:admin";
@@ -58,6 +60,8 @@ struct Expected {
     jobs: BTreeMap<String, i64>,
     /// The workflows at [`FLOWS`]. The earlier archives have none.
     flows: Option<Flows>,
+    /// The ID and the result of each job with a fairness key. The earlier archives have none.
+    turns: Option<BTreeMap<String, i64>>,
 }
 
 #[derive(Deserialize)]
@@ -76,20 +80,12 @@ pub(super) fn prepare() -> Result<Comparison> {
         archives.retain(|file| file.to_string_lossy().starts_with(&prefix));
         ensure!(!archives.is_empty(), "no data archive matches {prefix}-*");
         // The archives are checked concurrently, because each check mostly waits.
-        let errors = concurrently(&archives, |archive| {
+        let errors = parallel::map(archives.len(), &archives, |archive| {
             let error = check_archive(&binary, &python, archive).err()?;
             Some(format!("{}: {error:#}", archive.display()))
         });
         Ok(errors.into_iter().flatten().collect())
     }))
-}
-
-/// Calls `task` for each path on a thread of its own, and returns the results in order.
-fn concurrently<T: Send>(paths: &[PathBuf], task: impl Fn(&Path) -> T + Sync) -> Vec<T> {
-    thread::scope(|scope| {
-        let threads: Vec<_> = paths.iter().map(|path| scope.spawn(|| task(path))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("a thread panicked")).collect()
-    })
 }
 
 fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
@@ -105,8 +101,10 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
         step::output(restore.current_dir(directory).args(["restore", "backup", "data"]))?;
     }
     let configs = (1..).map(|id| directory.join(format!("{id}.cfg"))).take_while(|it| it.exists());
+    let configs = Vec::from_iter(configs);
     // The servers start concurrently, because each one waits for a quorum.
-    let servers = concurrently(&Vec::from_iter(configs), |it| start_server(binary, directory, it));
+    let servers =
+        parallel::map(configs.len(), &configs, |config| start_server(binary, directory, config));
     let servers = servers.into_iter().collect::<Result<Vec<_>>>()?;
     ensure!(!servers.is_empty(), "the archive has no 1.cfg");
     let checks = async {
@@ -120,7 +118,10 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
         let triple = |call: Value| Some(3 * call["args"][0].as_i64()?);
         run_waiting_tasks(address, APP, &expected.jobs, triple).await?;
         if let Some(database) = files.iter().find(|file| file.ends_with("till.db")) {
-            relay_outbox(python, address, database).await?;
+            run_script(python, "till.py", address, database).await?;
+        }
+        if let Some(turns) = &expected.turns {
+            run_script(python, "turns.py", address, json!(turns).to_string()).await?;
         }
         let Some(flows) = &expected.flows else { return Ok(()) };
         finish_workflows(address, flows).await
@@ -236,12 +237,18 @@ async fn resume_session(servers: &[ServerProcess], expected: &Expected) -> Resul
     Ok(other.close().await?)
 }
 
-/// Checks that a current App obeys the stored pause, receipts and class labels.
-async fn relay_outbox(python: &Path, address: &str, database: &Path) -> Result<()> {
+/// Runs one of the scripts in this directory, which finish a stored App with the current package.
+async fn run_script(
+    python: &Path,
+    name: &str,
+    address: &str,
+    argument: impl AsRef<OsStr>,
+) -> Result<()> {
+    let script = workspace::root().join("dev/conformance/src/commands/released").join(name);
     let mut command = tokio::process::Command::new(python);
-    command.args(["-c", include_str!("till.py"), address]).arg(database);
+    command.arg(script).arg(address).arg(argument);
     let output = command.kill_on_drop(true).output().await?;
-    ensure!(output.status.success(), "till.py: {}", String::from_utf8_lossy(&output.stderr));
+    ensure!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
 
