@@ -76,6 +76,11 @@
 //! inaccessible and filled during a repair. A server must not change a volume that is not its own,
 //! and must not exit for lack of room for a repair.
 //!
+//! In [`Scenario::Failover`], the servers have unequal disks, which pause, hang, slow down or are
+//! replaced. The healthy majority must soon accept writes again, idle clients must keep their
+//! locks, and dead clients must lose their sessions. A server whose sync hangs must not be ready,
+//! and an ensemble whose servers are all ready must survive the loss of its leader.
+//!
 //! In [`Scenario::Workers`], workers crash on certain tasks, hang, fail everything or start late.
 //! `checks/recipes/workers` checks that every healthy task completes, and that no handler starts
 //! more often than `max_attempts`. The run ends early once all tasks have finished.

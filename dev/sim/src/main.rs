@@ -34,7 +34,7 @@ struct Arguments {
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(20..))]
     seconds: u64,
     /// Initial number of servers; two more may join. The storage scenario always starts with one
-    /// [default: 3 or 5 by seed for requests and recipes, otherwise 3]
+    /// [default: 3 or 5 by seed for requests, recipes and failover, otherwise 3]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=9))]
     nodes: Option<u64>,
     /// Plant a bug to verify that it is caught; `list` shows the bugs and `count` tries each one

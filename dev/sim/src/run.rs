@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
+use crate::faults::failover::Failover;
 use crate::faults::schedule::{ScheduledFault, plan};
 use crate::simulation::Simulation;
 use crate::{Bug, Random};
@@ -38,6 +39,8 @@ pub enum Scenario {
     Recovery,
     /// Clients send random requests while the files of a minority of the servers are damaged
     Damage,
+    /// Clients write steadily and hold locks while disks pause, hang, slow down or are replaced
+    Failover,
     /// Workers crash on certain tasks, hang, fail everything or start late
     Workers,
     /// Tasks arrive faster than a quota or the servers have room for them
@@ -53,7 +56,7 @@ impl Scenario {
     /// this period, and the system must recover within it.
     fn recovery_ms(self) -> u64 {
         match self {
-            Scenario::Requests | Scenario::Storage => 15_000,
+            Scenario::Requests | Scenario::Storage | Scenario::Failover => 15_000,
             Scenario::Recipes | Scenario::Lifecycle | Scenario::Recovery | Scenario::Damage => {
                 25_000
             }
@@ -66,6 +69,8 @@ impl Scenario {
         match self {
             // A low-priority task needs extra time, since urgent tasks keep overtaking it.
             Scenario::Recipes => 40_000,
+            // A dead client's session must have time to become overdue.
+            Scenario::Failover => 60_000,
             Scenario::Workers => 2 * MIN_FAULT_PERIOD_MS + self.recovery_ms(),
             Scenario::Capacity | Scenario::Submits | Scenario::Jobs => {
                 4 * MIN_FAULT_PERIOD_MS + self.recovery_ms()
@@ -83,8 +88,8 @@ pub struct RunConfig {
     /// The scenario to simulate.
     pub scenario: Scenario,
     /// The initial number of servers. With `None`, the seed chooses three or five in
-    /// [`Scenario::Requests`] and [`Scenario::Recipes`], and the other scenarios have three.
-    /// [`Scenario::Storage`] always starts with one.
+    /// [`Scenario::Requests`], [`Scenario::Recipes`] and [`Scenario::Failover`], and the other
+    /// scenarios have three. [`Scenario::Storage`] always starts with one.
     pub servers: Option<u64>,
     /// The virtual duration of the run, in seconds. It is raised to the scenario's minimum if
     /// needed, and extended if the seed has long sessions.
@@ -99,6 +104,7 @@ impl RunConfig {
         match (self.scenario, self.servers) {
             (Scenario::Storage, _) => 1,
             (_, Some(servers)) => servers,
+            (Scenario::Failover, None) if self.seed % 3 == 2 => 5,
             (_, None) => self.draw(1, &[3, 5]),
         }
     }
@@ -112,6 +118,21 @@ impl RunConfig {
     /// Returns `true` if each server has clients that stay with it and keep syncing and reading.
     pub(crate) fn has_probes(&self) -> bool {
         self.scenario == Scenario::Requests && self.draw(3, &[false, true])
+    }
+
+    /// Returns `true` if each server has its own sync time. Otherwise, syncs take no time unless a
+    /// fault delays them.
+    pub(crate) fn has_unequal_disks(&self) -> bool {
+        match self.scenario {
+            // A server that lacks a committed entry when a pause begins cannot renew its lease.
+            Scenario::Failover => !matches!(Failover::of(self.seed), Failover::LongPause),
+            Scenario::Requests
+            | Scenario::Recipes
+            | Scenario::Lifecycle
+            | Scenario::Recovery
+            | Scenario::Damage => self.seed % 5 >= 3,
+            _ => false,
+        }
     }
 
     /// Returns the time that each server needs to look up a host name, if it is not negligible.

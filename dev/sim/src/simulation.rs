@@ -2,6 +2,7 @@
 
 mod damage;
 mod delays;
+mod failover;
 mod injection;
 mod recovery;
 mod slow_disks;
@@ -148,6 +149,7 @@ impl Simulation {
             | Scenario::Storage
             | Scenario::Lifecycle
             | Scenario::Recovery
+            | Scenario::Failover
             | Scenario::Damage => actor.spawn(requests::run(servers, host, seed)),
             Scenario::Recipes => {
                 let bug = self.config.bug;
@@ -248,7 +250,7 @@ impl Simulation {
                 }
             }
             match self.config.scenario {
-                Scenario::Requests | Scenario::Storage => Ok(()),
+                Scenario::Requests | Scenario::Storage | Scenario::Failover => Ok(()),
                 Scenario::Damage => self.check_repaired(),
                 Scenario::Lifecycle | Scenario::Recovery => {
                     let members = checks.model.state().configuration().members;

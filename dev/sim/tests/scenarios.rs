@@ -11,6 +11,7 @@ const RECIPES: RunConfig = RunConfig { scenario: Scenario::Recipes, seconds: 60,
 const LIFECYCLE: RunConfig = RunConfig { scenario: Scenario::Lifecycle, seconds: 60, ..REQUESTS };
 const RECOVERY: RunConfig = RunConfig { scenario: Scenario::Recovery, seconds: 50, ..REQUESTS };
 const DAMAGE: RunConfig = RunConfig { scenario: Scenario::Damage, seconds: 45, ..REQUESTS };
+const FAILOVER: RunConfig = RunConfig { scenario: Scenario::Failover, ..REQUESTS };
 const WORKERS: RunConfig = RunConfig { scenario: Scenario::Workers, ..REQUESTS };
 const SUBMITS: RunConfig = RunConfig { scenario: Scenario::Submits, ..REQUESTS };
 const CAPACITY: RunConfig = RunConfig { scenario: Scenario::Capacity, ..REQUESTS };
@@ -101,6 +102,13 @@ fn ensemble_keeps_serving_on_slow_disks() {
     for seed in (0..10).flat_map(|variant| slow_disk_seeds(variant).next()) {
         run(&RunConfig { seed, seconds: 40, ..REQUESTS }).unwrap_or_else(|it| panic!("{it}"));
     }
+}
+
+/// The seeds take turns with the eight faults of the scenario.
+#[test]
+fn healthy_majority_keeps_serving_on_unequal_disks() {
+    let report = assert_passes(FAILOVER, 8);
+    assert!(report.replies > 10_000 && report.crashes >= 2, "{report:?}");
 }
 
 #[test]

@@ -15,6 +15,8 @@ use crate::world::network::HostId;
 /// How long an idle session may stay open after its timeout has elapsed. This covers a lease, and
 /// the intervals of the servers' periodic checks.
 const EXPIRY_GRACE_MS: u64 = 3500;
+/// How long a failover or a pause of the disks may delay an expiry, besides restarting the timeout.
+const FAILOVER_GRACE_MS: u64 = 12_000;
 /// How long before a client's latest handshake a server may have read an earlier one, for the two
 /// to count as concurrent. A server repeats a handshake for this long.
 const CONCURRENT_MS: u64 = 500;
@@ -26,6 +28,8 @@ struct Session {
     answered_ms: Option<u64>,
     /// For how long the ensemble has been working since a server last heard from the client.
     idle_ms: u64,
+    /// The time since a server last heard from the client, including all outages.
+    silent_ms: u64,
     /// The server that times the session, or `None` if that may be left to the leader.
     server: Option<HostId>,
     /// The connection that the client is using, and the time at which it sent that handshake.
@@ -39,6 +43,10 @@ struct Session {
 }
 
 impl Session {
+    fn is_open(&self) -> bool {
+        self.timeout_ms > 0 && self.ended_ms.is_none()
+    }
+
     fn check_expiry(&self, id: i64) -> Result<(), String> {
         let (Some(sent_ms), Some(ended_ms)) = (self.answered_ms, self.ended_ms) else {
             return Ok(());
@@ -110,6 +118,7 @@ impl Sessions {
         let session = self.by_id.entry(id).or_default();
         let is_current = session.connection.is_some_and(|(current, _)| current == connection);
         (session.idle_ms, session.server) = (0, (is_current && !is_handshake).then_some(server));
+        session.silent_ms = 0;
         if is_handshake {
             session.handshakes.drain(..session.handshakes.len().saturating_sub(3));
             session.handshakes.push((connection, now_ms));
@@ -125,7 +134,7 @@ impl Sessions {
     /// Checks a server's report that a session has expired. The session must really have ended.
     pub(crate) fn check_ended(&self, id: i64) -> Result<(), String> {
         match self.by_id.get(&id) {
-            Some(known) if known.timeout_ms > 0 && known.ended_ms.is_none() => {
+            Some(known) if known.is_open() => {
                 Err(format!("session {id:#x} was reported as expired but is still open"))
             }
             _ => Ok(()),
@@ -134,14 +143,28 @@ impl Sessions {
 
     /// Adds to the idle time of every open session. Fails if one of them is overdue.
     pub(crate) fn add_idle_time(&mut self, elapsed_ms: u64) -> Result<(), String> {
-        let is_open = |session: &Session| session.timeout_ms > 0 && session.ended_ms.is_none();
-        for (id, session) in self.by_id.iter_mut().filter(|(_, session)| is_open(session)) {
+        for (id, session) in self.by_id.iter_mut().filter(|(_, session)| session.is_open()) {
             session.idle_ms += elapsed_ms;
             let Session { idle_ms, timeout_ms, .. } = *session;
             verify!(
                 idle_ms <= timeout_ms + EXPIRY_GRACE_MS,
                 "session {id:#x} with a timeout of {timeout_ms} ms is still open after the servers \
                  have worked for {idle_ms} ms without hearing from it"
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Adds to the silence of every open session. Fails if one of them has outlived its client for
+    /// longer than a single failover can explain.
+    pub(crate) fn add_silence(&mut self, elapsed_ms: u64) -> Result<(), String> {
+        for (id, session) in self.by_id.iter_mut().filter(|(_, session)| session.is_open()) {
+            session.silent_ms += elapsed_ms;
+            let Session { silent_ms, timeout_ms, .. } = *session;
+            verify!(
+                silent_ms <= 2 * timeout_ms + FAILOVER_GRACE_MS,
+                "session {id:#x} with a timeout of {timeout_ms} ms is still open {silent_ms} ms \
+                 after its last request"
             )?;
         }
         Ok(())

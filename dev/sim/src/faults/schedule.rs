@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use crate::faults::failover::Failover;
 use crate::faults::timing::{self, DELAY_KINDS, Delay, Mix, SlowDisks, Target};
 use crate::run::{CLIENTS, RunConfig, SPARES, Scenario};
 use crate::world::network::{LinkQuality, MAX_ECHO_MS};
@@ -47,6 +48,8 @@ pub(crate) enum Fault {
     SlowDisk { server: u64, sync_ms: u64, duration_ms: u64 },
     /// Slows all disks once the ensemble is healthy, and requires that it keeps serving.
     SlowDisks(SlowDisks),
+    /// Impairs some disks once the ensemble is healthy, and requires that a majority keeps serving.
+    Failover(Failover),
     /// Suspends a server process without notifying it.
     Pause { server: u64, duration_ms: u64 },
     /// Moves a server's wall clock forwards or backwards.
@@ -99,6 +102,7 @@ impl Fault {
     pub(crate) fn keeps_leader(&self) -> bool {
         match self {
             Fault::SlowDisks(disks) => disks.keeps_leader(),
+            Fault::Failover(failover) => failover.keeps_leader(),
             Fault::Delay(
                 Delay::SlowLinks { .. } | Delay::HoldClient { .. } | Delay::HoldReplies { .. },
             )
@@ -194,6 +198,9 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
             Scenario::Requests | Scenario::Recipes => {
                 let kind = mix.draw(&mut random);
                 mixed_fault(&mut random, kind, config)
+            }
+            Scenario::Failover => {
+                return vec![ScheduledFault { at_ms, fault: Fault::Failover(Failover::of(seed)) }];
             }
             Scenario::Workers => worker_fault(&mut random, servers),
             Scenario::Jobs if random.one_in(3) => cut_off(&mut random),

@@ -2,6 +2,7 @@
 //! time the ensemble was able to use.
 
 use crate::faults::timing::{Delay, Links, Target};
+use crate::run::Scenario;
 use crate::simulation::injection::FollowUp;
 use crate::simulation::{OPERATOR, Simulation};
 use crate::workload::probes;
@@ -17,6 +18,8 @@ const STUTTER_GAP_MS: u64 = 1500;
 const SHORT_STALL_MS: u64 = 1000;
 /// The longest time without a commit in which every server is certain to keep its lease.
 const SHORT_OUTAGE_MS: u64 = 1500;
+/// The longest sync with which a server keeps its lease beside faster servers.
+const SHORT_SYNC_MS: u64 = 750;
 
 /// The state of the ensemble at the last review of the sessions.
 #[derive(Default)]
@@ -158,7 +161,15 @@ impl Simulation {
         let standstill_ms = self.servers.iter().map(|it| it.standstill_ms(self.now_ms)).max();
         let standstill_ms = standstill_ms.unwrap_or_default();
         let is_obstructed = self.network.is_obstructed();
+        // A server adds its time without a lease to the timeouts. Only the bound on a session's
+        // total silence applies then.
+        let bounds_silence = self.config.scenario == Scenario::Failover;
+        let may_lack_lease = bounds_silence
+            && self.servers.iter().any(|server| server.disk.next_sync_ms() > SHORT_SYNC_MS);
         self.recorder.with(|checks| {
+            if bounds_silence {
+                checks.sessions.add_silence(REVIEW_MS)?;
+            }
             let (last_index, membership_changes) =
                 (checks.consensus.last_index(), checks.membership_changes);
             let has_committed = last_index != self.review.last_index;
@@ -166,6 +177,7 @@ impl Simulation {
             let review = Review { last_index, unchanged_ms, membership_changes };
             let previous = std::mem::replace(&mut self.review, review);
             if is_obstructed
+                || may_lack_lease
                 || standstill_ms > SHORT_STALL_MS
                 || unchanged_ms > SHORT_OUTAGE_MS
                 || membership_changes != previous.membership_changes

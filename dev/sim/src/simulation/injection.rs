@@ -7,6 +7,7 @@ use crate::run::SPARES;
 use crate::simulation::Simulation;
 use crate::simulation::damage::DamageStep;
 use crate::simulation::delays::DelayStep;
+use crate::simulation::failover::FailoverStep;
 use crate::simulation::recovery::RecoveryStep;
 use crate::workload::operator::Reconfiguration;
 use crate::world::network::{HostId, LinkQuality};
@@ -48,6 +49,7 @@ pub(super) enum FollowUp {
     CopyDisk(u64),
     Damage(DamageStep),
     Delay(DelayStep),
+    Failover(FailoverStep),
     /// Runs `step` if every server has applied an entry after `last_index`.
     Probe {
         last_index: u64,
@@ -115,6 +117,7 @@ impl Simulation {
             Fault::Wipe { down_ms } => self.begin_recovery(RecoveryStep::Wipe { down_ms }),
             Fault::WipeBesideDeposedLeader => self.begin_recovery(RecoveryStep::DeposeLeader),
             Fault::SlowDisks(disks) => self.begin_recovery(RecoveryStep::SlowDisks(disks)),
+            Fault::Failover(failover) => self.begin_recovery(RecoveryStep::Failover(failover)),
             Fault::Damage { crash } => self.plan_damage(crash),
             Fault::DamageAtFailover => self.stage_damage(DamageStep::Lag),
             Fault::DamageAlone => self.stage_damage(DamageStep::Isolate),
@@ -364,6 +367,7 @@ impl Simulation {
             FollowUp::CopyDisk(server) => self.copy_disk(server),
             FollowUp::Damage(step) => self.run_damage_step(step),
             FollowUp::Delay(step) => self.run_delay_step(step),
+            FollowUp::Failover(step) => self.run_failover_step(step),
             FollowUp::Probe { last_index, step } => self.probe(last_index, step),
             FollowUp::EmptyDisk { server, leader, down_ms } => {
                 self.crash(leader, CrashKind::Process, down_ms);

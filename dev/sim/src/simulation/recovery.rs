@@ -6,6 +6,7 @@
 
 use pinfold_state::StateMachine;
 
+use crate::faults::failover::Failover;
 use crate::faults::schedule::{Partition, Side};
 use crate::faults::timing::SlowDisks;
 use crate::simulation::Simulation;
@@ -38,6 +39,7 @@ pub(super) enum RecoveryStep {
     DeposeLeader,
     Damage(DamageStep),
     SlowDisks(SlowDisks),
+    Failover(Failover),
     /// Resumes the fault schedule.
     Resume,
 }
@@ -87,6 +89,7 @@ impl Simulation {
                 self.schedule_after(ISOLATION_MS, FollowUp::WipeBeside(leader));
             }
             RecoveryStep::SlowDisks(disks) => self.require_service(disks),
+            RecoveryStep::Failover(failover) => self.prepare_failover(failover),
             RecoveryStep::Damage(step) => self.run_damage_step(step),
             RecoveryStep::PutBack { .. } | RecoveryStep::Resume => self.is_suspended = false,
         }

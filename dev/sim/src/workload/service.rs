@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::future::{join_all, try_join, try_join_all};
 use pinfold_client::{Acl, Client, CreateMode, Error, SessionState};
 use pinfold_recipes::Lock;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -41,6 +42,41 @@ pub(crate) async fn require(host: Host, servers: u64, requirement: Requirement) 
         }
         _ = writers => {}
     }
+}
+
+/// Waits until each server has been ready, and reports a violation if that exceeds `limit`.
+pub(crate) async fn require_ready(host: Host, servers: u64, limit: Duration) {
+    let all_ready = async {
+        for server in 1..=servers {
+            while !is_ready(&host, server).await {
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+    };
+    let is_in_time = timeout(limit, all_ready).await.is_ok();
+    let result = verify!(is_in_time, "a server was not ready within {limit:?}");
+    host.network.recorder().check(|_| result);
+}
+
+/// Reports a violation if any server is still ready after `delay`.
+pub(crate) async fn require_stalled(host: Host, servers: u64, delay: Duration) {
+    sleep(delay).await;
+    for server in 1..=servers {
+        let is_stalled = !is_ready(&host, server).await;
+        let result = verify!(is_stalled, "server {server} is ready although its sync hangs");
+        host.network.recorder().check(|_| result);
+    }
+}
+
+/// Returns `true` if `server` reports a mode, which `/readyz` and `members --check` both require.
+async fn is_ready(host: &Host, server: u64) -> bool {
+    let Ok(mut socket) = host.connect(&format!("n{server}:2181")).await else { return false };
+    let mut response = Vec::new();
+    if socket.write_all(b"srvr").await.is_ok() {
+        // The server may reset the connection after its response.
+        let _ = socket.read_to_end(&mut response).await;
+    }
+    String::from_utf8_lossy(&response).contains("Mode: ")
 }
 
 async fn hold(

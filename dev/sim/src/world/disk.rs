@@ -8,6 +8,7 @@
 //! journal these operations in order, so a power loss only loses the most recent ones. Directories
 //! themselves are always durable.
 
+mod drift;
 mod file;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use pinfold_storage::{File, FileStatus, FileSystem, Lock};
 
 use crate::Random;
+pub(crate) use drift::Drift;
 use file::SimFile;
 
 const SECTOR: usize = 512;
@@ -80,8 +82,12 @@ struct Inner {
     is_full: bool,
     /// Whether an operation has failed with a sync error or a full disk since the last restart.
     has_failed: bool,
-    /// The time that each sync takes, in milliseconds.
+    /// The time that each sync takes without a fault, in milliseconds.
+    healthy_sync_ms: u64,
+    /// The time to which a fault extends each sync, in milliseconds.
     sync_ms: u64,
+    /// The time from this step until the disk starts any further sync, in milliseconds.
+    pause_ms: u64,
     /// The time for which syncs have blocked the pipeline in this step, in milliseconds. After each
     /// step, the simulation stalls the pipeline for this long and resets the value.
     sync_delay_ms: u64,
@@ -195,6 +201,21 @@ impl SimDisk {
     /// Sets the time that each sync takes, in milliseconds.
     pub fn set_sync_ms(&self, sync_ms: u64) {
         self.inner().sync_ms = sync_ms;
+    }
+
+    /// Sets the time that each sync takes without a fault, in milliseconds.
+    pub(crate) fn set_healthy_sync_ms(&self, sync_ms: u64) {
+        self.inner().healthy_sync_ms = sync_ms;
+    }
+
+    /// Makes new syncs wait until `pause_ms` after this step.
+    pub(crate) fn set_pause_ms(&self, pause_ms: u64) {
+        self.inner().pause_ms = pause_ms;
+    }
+
+    /// Returns the duration of a sync that starts now, in milliseconds.
+    pub(crate) fn next_sync_ms(&self) -> u64 {
+        self.inner().next_sync_ms()
     }
 
     /// Sets whether the following syncs block the pipeline.
@@ -351,6 +372,10 @@ impl Inner {
         self.pending_names.push(change);
     }
 
+    fn next_sync_ms(&self) -> u64 {
+        self.pause_ms.saturating_sub(self.sync_delay_ms) + self.sync_ms.max(self.healthy_sync_ms)
+    }
+
     /// Records that the caller has waited for the disk.
     fn block_for(&mut self, duration_ms: u64) {
         if self.is_pipeline_running {
@@ -487,7 +512,7 @@ impl FileSystem for SimDisk {
 
     fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
         let mut inner = self.lock_for_change()?;
-        let sync_ms = inner.sync_ms;
+        let sync_ms = inner.next_sync_ms();
         inner.block_for(sync_ms);
         if inner.sync_fails() {
             return Err(io::Error::other("simulated failure of a directory sync"));

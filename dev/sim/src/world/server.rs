@@ -23,7 +23,7 @@ use crate::workload::operator::SUPER_DIGEST;
 use crate::workload::recipes::capacity::Shortage;
 use crate::world::EPOCH_MS;
 use crate::world::actor::Actor;
-use crate::world::disk::Defect;
+use crate::world::disk::{Defect, Drift};
 use crate::world::mount::Mount;
 use crate::world::network::Host;
 use crate::{Bug, CrashKind, Random, SimDisk};
@@ -171,9 +171,11 @@ fn configuration(id: u64, reconfig_enabled: bool, servers: &[u64]) -> String {
 /// Returns [`LOG`], or segments of the real size if disks are very slow or slow during a failover.
 /// A server would otherwise spend up to half of its time starting segments.
 fn log_options(config: &RunConfig) -> LogOptions {
-    match SlowDisks::of(config).is_some_and(|disks| disks.sync_ms > 400 || !disks.keeps_leader()) {
-        true => LogOptions { room_bytes: LOG.room_bytes, ..LogOptions::default() },
-        false => LOG,
+    let is_slow = |disks: SlowDisks| disks.sync_ms > 400 || !disks.keeps_leader();
+    if config.scenario == Scenario::Failover || SlowDisks::of(config).is_some_and(is_slow) {
+        LogOptions { room_bytes: LOG.room_bytes, ..LogOptions::default() }
+    } else {
+        LOG
     }
 }
 
@@ -181,6 +183,9 @@ fn log_options(config: &RunConfig) -> LogOptions {
 pub(crate) struct Server {
     pub(crate) id: u64,
     pub(crate) disk: SimDisk,
+    drift: Option<Drift>,
+    /// The time until which the disk starts no sync.
+    pub(crate) disk_paused_until_ms: u64,
     pub(crate) mount: Mount,
     pub(crate) actor: Option<Actor>,
     task: Option<JoinHandle<Result<(), ServerError>>>,
@@ -234,6 +239,12 @@ impl Server {
             let timeout_ms = config.min_session_ms();
             zoo_cfg += &format!("minSessionTimeout={timeout_ms}\nmaxSessionTimeout={timeout_ms}\n");
         }
+        if config.scenario == Scenario::Failover {
+            // This is the usual default. It determines when a lease counts as lost.
+            zoo_cfg += "minSessionTimeout=4000\n";
+            // An empty server then catches up from the log, which takes it several syncs.
+            zoo_cfg += "snapCount=100000\n";
+        }
         if config.scenario == Scenario::Recipes {
             zoo_cfg += "readonlymode.enabled=true\n";
         }
@@ -250,6 +261,8 @@ impl Server {
         Server {
             id,
             disk,
+            drift: config.has_unequal_disks().then(|| Drift::new(seed ^ (id << 24) ^ 0xd21f)),
+            disk_paused_until_ms: 0,
             mount: Mount::default(),
             actor: None,
             task: None,
@@ -348,6 +361,10 @@ impl Server {
         self.wall_ms.store(EPOCH_MS + now_ms as i64 + self.clock_skew_ms, Ordering::Relaxed);
         self.mount.step(now_ms).map_err(|fault| format!("server {} {fault}", self.id))?;
         let Some(actor) = &mut self.actor else { return Ok(()) };
+        if let Some(sync_ms) = self.drift.as_mut().and_then(|drift| drift.step(now_ms)) {
+            self.disk.set_healthy_sync_ms(sync_ms);
+        }
+        self.disk.set_pause_ms(self.disk_paused_until_ms.saturating_sub(now_ms));
         let (may_run, stalled_until_ms) = &mut self.pipeline;
         let is_running = now_ms >= *stalled_until_ms;
         may_run.send_if_modified(|may_run| std::mem::replace(may_run, is_running) != is_running);

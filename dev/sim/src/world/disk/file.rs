@@ -114,8 +114,8 @@ impl File for SimFile {
 
     fn begin_sync(&self) {
         let inner = self.disk.inner();
-        if inner.sync_ms > 0 {
-            let duration = Duration::from_millis(inner.sync_ms);
+        let duration = Duration::from_millis(inner.next_sync_ms());
+        if !duration.is_zero() {
             let (end, changes) =
                 (Box::pin(sleep(duration)), inner.inodes[self.inode].pending.len());
             *self.background() = Some(BackgroundSync { end, duration, changes });
@@ -135,15 +135,20 @@ impl File for SimFile {
 
     fn sync(&self) -> io::Result<Duration> {
         let mut inner = self.disk.inner();
-        let (sync_ms, changes) = (inner.sync_ms, inner.inodes[self.inode].pending.len());
+        let changes = inner.inodes[self.inode].pending.len();
         let running = self.background().take();
         if let Some(running) = &running {
             inner.block_for((running.end.deadline() - Instant::now()).as_millis() as u64);
         }
-        if running.is_none_or(|running| running.changes < changes) {
-            inner.block_for(sync_ms);
-        }
+        let duration = match running {
+            Some(running) if running.changes >= changes => running.duration,
+            _ => {
+                let sync_ms = inner.next_sync_ms();
+                inner.block_for(sync_ms);
+                Duration::from_millis(sync_ms)
+            }
+        };
         drop(inner);
-        self.finish_sync(changes).map(|()| Duration::from_millis(sync_ms))
+        self.finish_sync(changes).map(|()| duration)
     }
 }
