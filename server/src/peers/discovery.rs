@@ -16,12 +16,13 @@
 //! invitation from the bootstrapping server or confirmation from all voters.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
 use futures::future::join_all;
 use pinfold_replication::{Membership, NodeId};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::{Config, Member};
@@ -43,9 +44,11 @@ const GRACE: Duration = Duration::from_secs(1);
 struct Discovery<'a> {
     acceptor: &'a Acceptor,
     /// The ID and addresses of each peer.
-    others: Vec<(NodeId, Vec<Member>)>,
-    /// The addresses of each peer, as resolved for the current round.
-    destinations: Vec<(NodeId, Vec<Destination>)>,
+    others: BTreeMap<NodeId, Vec<Member>>,
+    /// The addresses of each peer, according to its latest lookup.
+    destinations: BTreeMap<NodeId, Vec<Destination>>,
+    /// The running lookups, one for each peer.
+    lookups: JoinSet<Lookup>,
     /// The cluster to create if this server bootstraps the ensemble.
     own: ClusterInfo,
     run_id: u32,
@@ -65,6 +68,12 @@ struct Discovery<'a> {
     /// The deadline for a silent peer, which accepts connections but does not respond. Until the
     /// deadline, we assume that such a peer runs an older release and is still loading its data.
     recovery_deadline: Instant,
+}
+
+/// The result of looking up each address of a peer.
+struct Lookup {
+    peer: NodeId,
+    results: Vec<io::Result<Destination>>,
 }
 
 /// The result of polling all peers once without finding an ensemble to join.
@@ -89,7 +98,8 @@ pub(crate) async fn discover(
     let mut discovery = Discovery {
         acceptor,
         others: others.map(|member| (member.id, member.places())).collect(),
-        destinations: Vec::new(),
+        destinations: BTreeMap::new(),
+        lookups: JoinSet::new(),
         own: ClusterInfo { cluster: new_cluster, initial_members, joined_late: false },
         run_id: (new_cluster as u32).max(1),
         needs_all_voters: config.storage.bootstrap_needs_all_voters,
@@ -168,28 +178,40 @@ impl Discovery<'_> {
         }
     }
 
-    /// Looks up the host names of all peers, so that no time limit of this round includes a lookup.
+    /// Updates the peers' addresses, so that no time limit of this round includes a lookup.
+    ///
+    /// The first round waits for all lookups, because a peer whose name is slow to resolve may have
+    /// data. They are then repeated in the background, so an absent peer delays no other round.
     async fn resolve_peers(&mut self) {
-        let connector = &self.acceptor.connector;
-        let lookups = self.others.iter().map(|(peer, endpoints)| async move {
-            (*peer, join_all(endpoints.iter().map(|endpoint| connector.resolve(endpoint))).await)
-        });
-        self.destinations.clear();
-        for (peer, lookups) in join_all(lookups).await {
-            if let [Err(error)] = &lookups[..] {
+        let mut finished = Vec::new();
+        if self.destinations.is_empty() {
+            finished = join_all(self.others.keys().map(|peer| self.look_up(*peer))).await;
+        }
+        while let Some(Ok(lookup)) = self.lookups.try_join_next() {
+            finished.push(lookup);
+        }
+        for Lookup { peer, results } in finished {
+            if let [Err(error)] = &results[..] {
                 self.log_unreachable(peer, error);
             }
-            self.destinations.push((peer, lookups.into_iter().flatten().collect()));
+            self.destinations.insert(peer, results.into_iter().flatten().collect());
+            self.lookups.spawn(self.look_up(peer));
+        }
+    }
+
+    fn look_up(&self, peer: NodeId) -> impl Future<Output = Lookup> + use<> {
+        let connector = self.acceptor.connector.clone();
+        let endpoints = self.others[&peer].clone();
+        async move {
+            let lookups = endpoints.iter().map(|endpoint| connector.resolve(endpoint));
+            Lookup { peer, results: join_all(lookups).await }
         }
     }
 
     /// Logs that a peer is unreachable, at most once per peer.
     fn log_unreachable(&mut self, peer: NodeId, error: &io::Error) {
         if self.logged.insert(peer) {
-            let endpoints =
-                self.others.iter().find(|(id, _)| *id == peer).map(|(_, endpoints)| endpoints);
-            let addresses: Vec<String> =
-                endpoints.into_iter().flatten().map(Member::peer_address).collect();
+            let addresses: Vec<_> = self.others[&peer].iter().map(Member::peer_address).collect();
             tracing::info!("waiting for server {peer} at {}: {error}", addresses.join(", "));
         }
     }
@@ -270,7 +292,7 @@ impl Discovery<'_> {
         wants_bootstrap: bool,
     ) -> Vec<(NodeId, PollResult)> {
         let caller = Caller::New { run_id: self.run_id, wants_bootstrap };
-        let selected = self.destinations.iter().filter(|(peer, _)| should_poll(*peer));
+        let selected = self.destinations.iter().filter(|(peer, _)| should_poll(**peer));
         let calls = selected.map(|(peer, destinations)| async move {
             let hello = Hello { caller, from: self.acceptor.id, to: *peer };
             let mut last = Err(io::Error::other("the peer has no address that resolves"));
