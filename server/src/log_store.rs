@@ -10,6 +10,7 @@ mod mark;
 mod rewrite;
 mod scrub;
 mod startup;
+mod sync_times;
 
 use std::fmt;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use pinfold_storage::{
     DataDir, KEPT_SNAPSHOTS, Log, LogOptions, MAX_RECORD_DATA, Record, Register, SnapshotId,
     SnapshotReader, SnapshotStore, SyncMark, Upkeep,
 };
+use tokio::time::Instant;
 
 use crate::environment::{Environment, Fault};
 use crate::statistics::Quantiles;
@@ -36,6 +38,7 @@ pub(crate) use damage::{classify, missing_log, refusal, start_over};
 pub(crate) use rewrite::SmallFile;
 use scrub::Scrubber;
 pub(crate) use scrub::{Suspect, Suspects};
+use sync_times::SyncTimes;
 
 /// The name of the register that holds the term, the vote and the membership.
 pub const REGISTER: &str = "consensus";
@@ -64,8 +67,7 @@ pub struct DiskLog {
     newest: Option<SnapshotMeta>,
     applied: u64,
     syncs: Arc<Quantiles>,
-    // The duration of the longest log sync since `take_longest_sync` was called.
-    longest_sync: Duration,
+    sync_times: SyncTimes,
     has_seen_election: Arc<AtomicBool>,
     environment: Environment,
 }
@@ -120,14 +122,19 @@ impl DiskLog {
         })
     }
 
-    /// Returns the duration of the longest log sync since the previous call.
-    pub(crate) fn take_longest_sync(&mut self) -> Duration {
-        std::mem::take(&mut self.longest_sync)
+    pub(crate) fn sync_times(&self) -> &SyncTimes {
+        &self.sync_times
+    }
+
+    /// Returns `true` if the simulation has planted a bug that leaves the log unsynced.
+    fn skips_syncs(&self) -> bool {
+        self.environment.is_planted(Fault::AckBeforeFsync)
+            || self.environment.is_planted(Fault::AckBeforePersist)
     }
 
     fn record_sync(&mut self, took: Duration) {
         self.syncs.add_durations(took, 1);
-        self.longest_sync = self.longest_sync.max(took);
+        self.sync_times.end(took, Instant::now());
     }
 
     fn save(&mut self, saved: Saved) -> Result<(), StoreError> {
@@ -250,7 +257,10 @@ impl LogStore for DiskLog {
     }
 
     fn begin_sync(&mut self) {
-        self.log.begin_sync();
+        if !self.skips_syncs() {
+            self.sync_times.begin(Instant::now());
+            self.log.begin_sync();
+        }
     }
 
     fn poll_sync(&mut self, context: &mut Context<'_>) -> Poll<Result<(), StoreError>> {
@@ -258,10 +268,7 @@ impl LogStore for DiskLog {
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
-        let environment = &self.environment;
-        if environment.is_planted(Fault::AckBeforeFsync)
-            || environment.is_planted(Fault::AckBeforePersist)
-        {
+        if self.skips_syncs() {
             return Ok(());
         }
         let took = self.log.sync().map_err(classify)?;

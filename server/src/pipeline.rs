@@ -23,6 +23,7 @@ mod renewals;
 mod repair;
 mod responses;
 mod sessions;
+mod slow_disk;
 mod snapshots;
 mod static_members;
 mod timers;
@@ -31,11 +32,14 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use pinfold_replication::{Consensus, EntryKind, Error as ConsensusError, NodeId, RaftNode};
+use pinfold_replication::{
+    Consensus, EntryKind, Error as ConsensusError, NodeId, RaftNode, internal,
+};
 use pinfold_state::{Body, Entry};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, timeout_at};
 
+use crate::environment::Fault;
 use crate::error::ServerError;
 use crate::log_store::DiskLog;
 use crate::message::{Capability, Frame, Message};
@@ -54,6 +58,7 @@ use queue::{Owner, RequestQueue};
 use read_index::ReadIndex;
 use renewals::Renewals;
 use sessions::Sessions;
+use slow_disk::DiskLag;
 pub(crate) use snapshots::{Snapshots, restore};
 use timers::Timers;
 
@@ -78,6 +83,7 @@ pub(crate) struct Pipeline {
     snapshots: Snapshots,
     digests: Digests,
     handover: Handover,
+    disk_lag: Option<DiskLag>,
 }
 
 impl Pipeline {
@@ -109,6 +115,7 @@ impl Pipeline {
             snapshots,
             digests: Digests::new(shared.config.digest_every),
             handover: Handover::default(),
+            disk_lag: None,
             shared,
             inbox,
             consensus,
@@ -144,11 +151,17 @@ impl Pipeline {
     /// Runs the pipeline until the server stops. Any error is fatal, because we can no longer tell
     /// which entries are durable.
     pub(crate) async fn run(&mut self) -> Result<(), ServerError> {
+        if self.shared.config.is_distributed()
+            && !self.shared.environment.is_planted(Fault::BlockingSyncs)
+        {
+            internal::sync_in_background(&mut self.consensus);
+        }
         while !self.may_stop() {
             // Messages that arrived during the disk write form the next batch.
             self.drain_inbox()?;
             let waiting = timeout_at(self.next_wake(), poll_fn(|context| self.poll_work(context)));
             waiting.await.unwrap_or(Ok(()))?;
+            self.block_if_sync_hangs()?;
             self.drain_inbox()?;
             self.run_timers()?;
             self.maintain_files().await?;
@@ -156,11 +169,16 @@ impl Pipeline {
             self.run_batch()?;
             self.advance_handover();
         }
+        self.wait_for_sync()
+    }
+
+    /// Blocks until the whole log is durable.
+    fn wait_for_sync(&mut self) -> Result<(), ServerError> {
         Ok(self.consensus.persist(&mut |outgoing| self.transport.send_consensus(outgoing))?)
     }
 
-    /// Completes the pending log sync, and polls until there is work or a message. If the disk is
-    /// slow, the sync may still be running then.
+    /// Completes the pending log sync, and polls until there is work or a message. In an ensemble,
+    /// the sync may still be running then.
     fn poll_work(&mut self, context: &mut Context<'_>) -> Poll<Result<(), ServerError>> {
         let mut send = |outgoing| self.transport.send_consensus(outgoing);
         self.consensus.poll_persist(context, &mut send)?;
@@ -195,7 +213,7 @@ impl Pipeline {
     fn has_work(&self) -> bool {
         self.consensus.has_ready()
             || self.queue.has_arrived()
-            || self.proposals.has_work(self.consensus.is_busy())
+            || self.proposals.has_work(self.holds_batch())
     }
 
     /// Handles queued messages until the inbox is empty or the batch is full.
@@ -307,6 +325,7 @@ impl Pipeline {
             self.advance()?;
         }
         self.apply_committed()?;
+        self.track_disk_lag();
         self.complete_renewals();
         self.complete_syncs();
         self.resume_held();

@@ -93,8 +93,8 @@ pub(crate) struct Shared {
     service: Mutex<Service>,
     pub(crate) lease: Lease,
     pub(crate) commit_notices: Arc<CommitNotices>,
-    /// The time at which the pipeline last ran its timers, in milliseconds on the monotonic clock.
-    /// It is 0 until the pipeline starts.
+    /// The start of the running log sync, or else the time at which the pipeline last ran its
+    /// timers, in milliseconds on the monotonic clock. It is 0 until the pipeline starts.
     heartbeat_ms: AtomicI64,
     state: RwLock<StateMachine>,
     pipeline: UnboundedSender<Message>,
@@ -269,9 +269,9 @@ impl Shared {
         matches!(std::mem::replace(&mut *service, next), Service::Full(_))
     }
 
-    /// Records that the pipeline is making progress.
-    pub(crate) fn heartbeat(&self, now: Instant) {
-        self.heartbeat_ms.store(self.clock.at_ms(now).max(1), Ordering::Relaxed);
+    /// Records that the pipeline last made progress at the time `at`.
+    pub(crate) fn heartbeat(&self, at: Instant) {
+        self.heartbeat_ms.store(self.clock.at_ms(at).max(1), Ordering::Relaxed);
     }
 
     /// Returns `true` once the pipeline has finished replaying the log and has started running.

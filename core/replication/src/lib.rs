@@ -14,6 +14,8 @@
 
 mod config;
 mod consensus;
+#[doc(hidden)]
+pub mod internal;
 mod leader_query;
 mod logger;
 mod membership;

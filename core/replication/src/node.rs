@@ -42,7 +42,7 @@ pub struct RaftNode<L: LogStore> {
     seed: u64,
     /// The hard state that was last saved to disk.
     saved: HardState,
-    /// The commit index from the leader's most recent append message.
+    /// The commit index of the leader that this server must sync before it stops abstaining.
     leader_commit: u64,
     /// The index after which the leader must resend its entries, according to its last heartbeat.
     resend_after: Option<u64>,
@@ -387,7 +387,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
                 self.detect_lost_entries(&mut message).map_err(|error| self.fatal(error))?;
             }
             MessageType::MsgHeartbeatResponse => self.rewind_follower(&message),
-            MessageType::MsgAppend => self.leader_commit = message.commit,
+            MessageType::MsgAppend => self.record_leader_commit(&message),
             MessageType::MsgAppendResponse => self.end_lost_probe(&message),
             MessageType::MsgReadIndex => self.accept_read_request(&mut message)?,
             MessageType::MsgRequestPreVote
@@ -406,6 +406,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
         }
         let result = match message.get_msg_type() {
             MessageType::MsgHeartbeatResponse => self.step_heartbeat_response(message),
+            MessageType::MsgAppend => self.step_append(message),
             _ => self.raw.step(message),
         };
         self.reset_election_timeout();
@@ -420,8 +421,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
     fn has_caught_up(&self, peer: NodeId) -> bool {
         let progress = self.progress(peer);
         let committed = self.raw.raft.raft_log.committed;
-        progress.is_some_and(|progress| progress.recent_active && progress.matched >= committed)
-            && !self.rewound.contains(&peer)
+        progress.is_some_and(|progress| progress.matched >= committed) && self.is_able_to_vote(peer)
     }
 
     fn is_changing(&self) -> bool {
@@ -439,7 +439,6 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             return;
         }
         self.step_down_if_stalled();
-        self.hand_over_if_disk_hangs();
         self.tick_with_extension();
     }
 
@@ -494,7 +493,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             let committed = ready.take_committed_entries();
             self.raw.advance_append_async(ready);
             self.deliver(committed, &mut progress.committed)?;
-            // If there is nothing to do during a fast sync, another thread would only delay it.
+            // If there is nothing to do during the sync, another thread would only delay it.
             if !is_async && (self.writes.has_acks() || progress.committed.is_empty()) {
                 self.persist(send)?;
             } else {

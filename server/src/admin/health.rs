@@ -6,7 +6,7 @@ use super::four_letter::READ_ONLY;
 use crate::shared::Shared;
 use crate::statistics::LogRateLimit;
 
-/// If the pipeline has not run its timers for this long, it is considered permanently stuck.
+/// If the pipeline has made no progress for this long, it is considered permanently stuck.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const STALL_LOG_INTERVAL_MS: i64 = 10_000;

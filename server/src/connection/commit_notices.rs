@@ -2,7 +2,8 @@
 //!
 //! A client that has written through the leader may read from a follower next. The leader's notice
 //! arrives there first, but it must pass through the pipeline, which may still be syncing the
-//! entry. No guarantee depends on this wait, so it is short. A busy leader sends no such notices.
+//! entry. No guarantee depends on this wait, so it is short, and it includes the sync only on a
+//! fast disk. A busy leader sends no such notices.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

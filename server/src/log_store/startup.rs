@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_replication::{HardState, Membership, SnapshotMeta, StoreError};
@@ -14,8 +13,8 @@ use pinfold_storage::{
 };
 
 use super::{
-    ClusterInfo, DiskLog, Opened, REGISTER, Saved, Scrubber, Suspects, classify, mark, missing_log,
-    snapshot_id,
+    ClusterInfo, DiskLog, Opened, REGISTER, Saved, Scrubber, Suspects, SyncTimes, classify, mark,
+    missing_log, snapshot_id,
 };
 use crate::environment::{Environment, Fault};
 use crate::statistics::Quantiles;
@@ -108,7 +107,7 @@ impl DiskLog {
             newest,
             applied: base.index,
             syncs,
-            longest_sync: Duration::ZERO,
+            sync_times: SyncTimes::default(),
             has_seen_election: has_seen_election.clone(),
             environment: environment.clone(),
         };

@@ -21,6 +21,7 @@ use std::time::Duration;
 use pinfold_proto::{Configuration, ErrorCode, Member};
 use pinfold_replication::{
     Consensus, Error as ConsensusError, Membership, MembershipChange, MembershipStep, NodeId,
+    internal,
 };
 use pinfold_state::{Body, Entry, Outcome};
 use tokio::time::Instant;
@@ -521,7 +522,12 @@ impl Pipeline {
         let since = *self.members.change_started.get_or_insert(now);
         let voters: BTreeSet<NodeId> = next.voters().collect();
         let own = self.consensus.id();
-        let is_ready = |id: &NodeId| *id == own || self.consensus.has_caught_up(*id);
+        let keeps_up = |id| {
+            internal::is_able_to_vote(&self.consensus, id)
+                && self.followers.has_caught_up(id, since, now)
+        };
+        let is_ready =
+            |id: &NodeId| *id == own || self.consensus.has_caught_up(*id) || keeps_up(*id);
         let has_waited = now - since >= self.shared.settings.leader_timeout();
         let is_disconnected = |id| !reachable.contains(id) && has_waited;
         // Do not wait for a disconnected server if the others can form a majority without it.
@@ -539,7 +545,7 @@ impl Pipeline {
             let ready = voters.iter().copied().filter(is_ready);
             let (successors, joining): (Vec<_>, Vec<_>) =
                 ready.partition(|id| members.voters.contains(id));
-            return match successors.first() {
+            return match successors.iter().min_by_key(|id| self.consensus.lag(**id)) {
                 // The leader is being removed, so a remaining voter has to complete the change.
                 Some(successor) => {
                     self.consensus.transfer_leader(*successor);

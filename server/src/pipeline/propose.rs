@@ -98,10 +98,10 @@ impl Proposals {
         self.batch_bytes >= BATCH_BYTES
     }
 
-    /// Returns `true` if there are entries that can be routed or proposed. `is_busy` means that the
-    /// consensus layer is not accepting proposals.
-    pub(super) fn has_work(&self, is_busy: bool) -> bool {
-        !self.outgoing.is_empty() || !self.batch.is_empty() && !is_busy
+    /// Returns `true` if there are entries that can be routed or proposed. `is_held` means that the
+    /// batch must wait.
+    pub(super) fn has_work(&self, is_held: bool) -> bool {
+        !self.outgoing.is_empty() || !self.batch.is_empty() && !is_held
     }
 
     /// Queues an entry that the leader generated itself and that has no requester.
@@ -227,11 +227,14 @@ impl Pipeline {
 
     /// Starts serving clients once this server holds a lease, writes can reach the log,
     /// `/zookeeper/config` has been initialized and the ensemble has formed.
+    ///
+    /// The server must not abstain either. Operators stop the next server once this one reports a
+    /// mode, and the ensemble then needs its vote.
     pub(super) fn start_serving_if_ready(&self, members: &Configuration) {
         let is_initialized = !members.members.is_empty() || !self.shared.config.is_distributed();
         let has_formed = !self.formation.is_waiting() && !self.may_be_split();
         let has_leader = self.shared.lease.is_held() && self.proposals.route != Route::Closed;
-        if is_initialized && has_leader && has_formed {
+        if is_initialized && has_leader && has_formed && !self.consensus.is_abstaining() {
             self.publish_quorum();
             self.shared.serve(self.consensus.status().role);
         }
@@ -275,11 +278,19 @@ impl Pipeline {
         Ok(())
     }
 
+    /// Returns `true` if the batch must wait for a leadership transfer, or for a sync that is about
+    /// to end. Proposing entries one by one during that sync would cost more than it gains.
+    pub(super) fn holds_batch(&self) -> bool {
+        let syncs = self.consensus.store().sync_times();
+        self.consensus.is_busy() || syncs.running_since().is_some() && syncs.is_fast(Instant::now())
+    }
+
     /// Proposes the queued entries if this server is the leader, and forwards them to the leader
     /// otherwise.
     pub(super) fn route_entries(&mut self) -> Result<(), ServerError> {
         self.proposals.batch_bytes = 0;
         self.check_route();
+        let is_held = self.holds_batch();
         let proposals = &mut self.proposals;
         match proposals.route {
             // The entries remain in the request queue and are resent once there is a leader.
@@ -293,8 +304,7 @@ impl Pipeline {
             }
             Route::Leader { .. } => {}
         }
-        // Hold the batch while a leadership transfer is in progress.
-        if proposals.batch.is_empty() || self.consensus.is_busy() {
+        if proposals.batch.is_empty() || is_held {
             return Ok(());
         }
         let statistics = &self.shared.statistics;

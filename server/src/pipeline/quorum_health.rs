@@ -1,6 +1,6 @@
 //! Publishes the real voters for monitoring, and logs why the ensemble is down or incomplete.
 
-use pinfold_replication::{Consensus, NodeId};
+use pinfold_replication::{Consensus, NodeId, internal};
 use tokio::time::Instant;
 
 use crate::lock::lock;
@@ -40,7 +40,9 @@ impl Pipeline {
         let others = members.voters.iter().chain(&members.learners);
         let others = others.filter(|id| **id != self.consensus.id());
         let synced = |id: &NodeId| Some((*id, status.last_index - self.consensus.lag(*id)?));
-        self.followers.update(&others.filter_map(synced).collect(), status.commit, now);
+        // If the disks of most followers hang, they keep responding and nothing is committed.
+        let expected = status.commit.max(internal::synced_index(&self.consensus));
+        self.followers.update(&others.filter_map(synced).collect(), expected, now);
     }
 
     /// Returns the voters in this server's configuration file that are not among `voters`.

@@ -90,6 +90,11 @@ impl Renewals {
         self.oldest.as_ref().is_some_and(|oldest| oldest.is_stuck)
     }
 
+    /// Returns `true` if the leader has confirmed a renewal whose entries are not applied yet.
+    pub(super) fn awaits_entries(&self) -> bool {
+        self.pending.iter().any(|renewal| renewal.index.is_some())
+    }
+
     /// Removes the renewals up to the latest complete one, and returns the time of its report.
     fn take_complete(&mut self, applied: u64) -> Option<i64> {
         let at =
@@ -172,9 +177,8 @@ impl Pipeline {
             connections.iter().filter(|it| it.session().is_none()).for_each(|it| it.kill());
         }
         let voters = &self.log.membership().voters;
-        let is_available =
-            |id| id == self.consensus.id() || self.reaches(id) && !self.renewals.is_silent(id);
-        let closes_all = 2 * voters.iter().filter(|id| is_available(**id)).count() <= voters.len()
+        let closes_all = 2 * voters.iter().filter(|id| self.hears_from(**id)).count()
+            <= voters.len()
             || self.renewals.is_stuck()
             || shared.environment.is_planted(Fault::EarlyDisconnect);
         self.sessions.disconnect(shared.clock.now_ms(), |connection| {
@@ -182,14 +186,17 @@ impl Pipeline {
         });
     }
 
+    /// Returns `true` if `id` is this server, or a connected peer that keeps sending.
+    pub(super) fn hears_from(&self, id: NodeId) -> bool {
+        id == self.consensus.id() || self.reaches(id) && !self.renewals.is_silent(id)
+    }
+
     /// Returns the likely reason for which the lease was not renewed.
     fn diagnose(&self) -> &'static str {
         match self.proposals.route() {
             Route::Closed => "there is no leader",
             _ if self.renewals.is_stuck() => "this server's writes do not reach the leader",
-            _ if self.renewals.pending.iter().any(|renewal| renewal.index.is_some()) => {
-                "this server lags behind the leader"
-            }
+            _ if self.renewals.awaits_entries() => "this server lags behind the leader",
             _ => "this server stood still, or a majority has not confirmed the leader",
         }
     }

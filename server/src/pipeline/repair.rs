@@ -92,6 +92,8 @@ impl Pipeline {
     pub(super) async fn maintain_files(&mut self) -> Result<(), ServerError> {
         let suspects = self.consensus.store().suspects().take();
         if !suspects.is_empty() {
+            // A repair can replace the file that a background sync is using.
+            self.wait_for_sync()?;
             let mut repair = Repair::new(suspects);
             match self.try_repair(&mut repair) {
                 Ok(()) => {}

@@ -11,6 +11,7 @@ use pinfold_proto::{ErrorCode, OpCode};
 use pinfold_replication::NodeId;
 use pinfold_state::{Applied, Body, Entry, Outcome, zookeeper};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::connection::{AttachedSession, Connection, LEASE, SessionClock, reply};
 use crate::environment::Fault;
@@ -19,6 +20,7 @@ use crate::message::{Capability, Frame, Message, OperatorWrite, PendingHandshake
 use crate::pipeline::Pipeline;
 use crate::pipeline::propose::Route;
 use crate::pipeline::queue::Owner;
+use crate::pipeline::renewals::RENEWAL_INTERVAL;
 use crate::shared::Shared;
 use crate::statistics::ResponseInfo;
 use queue_counters::QueueCounters;
@@ -286,8 +288,13 @@ impl Pipeline {
         let now_ms = self.shared.clock.now_ms();
         let elapsed_ms = now_ms - std::mem::replace(&mut self.sessions.checked_ms, now_ms);
         let late_ms = elapsed_ms - self.sessions.interval_ms;
+        // With a slow disk, the lease lapses briefly during every sync. That only delays the
+        // replies, and must not keep a dead client's session alive.
+        let lease = &self.shared.lease;
+        let is_answering = lease.is_held() || !lease.is_lost() && self.renewals.awaits_entries();
         let is_serving = self.proposals.route() != Route::Closed
-            && self.shared.lease.is_held()
+            && is_answering
+            && !self.shared.is_stalled()
             && !self.formation.is_waiting();
         if !is_serving {
             return self.sessions.clock.postpone(elapsed_ms, now_ms);
@@ -361,14 +368,22 @@ impl Pipeline {
 
     /// Reports the sessions that this server may answer under its next lease.
     pub(super) fn report_sessions(&mut self, leader: NodeId) {
+        let is_complete = self.members.supports(leader, Capability::ConnectedSessions);
+        let sync_time = self.consensus.store().sync_times().sustained(Instant::now());
+        if is_complete && self.shared.lease.is_lost() && sync_time > RENEWAL_INTERVAL {
+            // These connections may have closed many syncs ago, and their clients cannot return to
+            // this server. Reporting them now would only restart the timeouts of dead clients.
+            self.sessions.detached.clear();
+        }
         let opening = self.queue.handshakes().filter(|(_, handshake)| !handshake.done.is_closed());
         let Sessions { attached, detached, clock, .. } = &mut self.sessions;
         let recent = attached.keys().copied().chain(detached.drain(..));
         let sessions = recent.filter(|id| clock.is_local(*id)).chain(opening.map(|(id, _)| id));
         let sessions = sessions.collect();
-        let report = match self.members.supports(leader, Capability::ConnectedSessions) {
-            true => Frame::ConnectedSessions(sessions),
-            false => Frame::ActiveSessions { sessions, has_wide_counters: true },
+        let report = if is_complete {
+            Frame::ConnectedSessions(sessions)
+        } else {
+            Frame::ActiveSessions { sessions, has_wide_counters: true }
         };
         self.transport.send(leader, report);
     }

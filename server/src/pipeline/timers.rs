@@ -23,10 +23,6 @@ use crate::shared::CONSENSUS_TICK;
 const CAMPAIGN_TURN: Duration = Duration::from_millis(40);
 /// The longest consensus tick of a standalone server.
 const STANDALONE_TICK: Duration = Duration::from_secs(1);
-/// The upper limit of the estimated sync time, which bounds the extension of the election timeout.
-const MAX_SYNC_TIME: Duration = Duration::from_secs(2);
-/// The estimated sync time shrinks by one part in this many per tick, so it halves in about 2 s.
-const SYNC_TIME_DECAY: u32 = 64;
 
 /// The deadlines of the periodic jobs, on the monotonic clock.
 #[derive(Debug)]
@@ -42,8 +38,6 @@ pub(super) struct Timers {
     campaign: Option<(Instant, u64)>,
     /// The latest tick at which this server had a route to the leader.
     leader_seen: Instant,
-    /// A decaying maximum of the durations of log syncs.
-    sync_time: Duration,
 }
 
 impl Timers {
@@ -57,7 +51,6 @@ impl Timers {
             campaign: None,
             renewal: config.is_distributed().then_some(now),
             leader_seen: now,
-            sync_time: Duration::ZERO,
         }
     }
 
@@ -91,10 +84,12 @@ impl Pipeline {
         {
             self.extend_lease(self.shared.lease.now_ms());
         }
-        self.shared.heartbeat(now);
+        // The health checks count a running sync as time without progress.
+        self.shared.heartbeat(self.consensus.store().sync_times().running_since().unwrap_or(now));
         if now >= self.timers.tick {
             self.timers.tick = now + self.tick_interval();
-            self.estimate_sync_time();
+            let sync_time = self.consensus.store().sync_times().sustained(now);
+            self.consensus.set_sync_ticks(sync_time.div_duration_f64(CONSENSUS_TICK) as usize);
             match self.postpones_election() {
                 true => self.campaign_after_listening(now)?,
                 false => self.consensus.tick(),
@@ -103,6 +98,7 @@ impl Pipeline {
                 self.timers.leader_seen = now;
             }
             self.check_lease();
+            self.hand_over_if_disk_lags();
             self.change_members(now)?;
             self.review_members(now)?;
             self.provide_snapshot();
@@ -133,22 +129,6 @@ impl Pipeline {
             self.timers.collection = now + self.shared.config.collection_delay(count);
         }
         Ok(())
-    }
-
-    /// Tells the consensus layer how slow the disk is.
-    ///
-    /// A sync that hangs yields no measurement. The estimate then decays until the pipeline blocks
-    /// in that sync, and the health checks report the stall.
-    fn estimate_sync_time(&mut self) {
-        if !self.shared.config.is_distributed()
-            || self.shared.environment.is_planted(Fault::BlockingSyncs)
-        {
-            return;
-        }
-        let measured = self.consensus.store_mut().take_longest_sync().min(MAX_SYNC_TIME);
-        let estimate = &mut self.timers.sync_time;
-        *estimate = measured.max(*estimate - *estimate / SYNC_TIME_DECAY);
-        self.consensus.set_sync_ticks(estimate.div_duration_f64(CONSENSUS_TICK) as usize);
     }
 
     /// Returns the consensus tick interval. A standalone server sends no heartbeats, so it wakes up

@@ -133,6 +133,31 @@ fn invalid_or_unauthorized_reconfig_is_rejected() {
 }
 
 #[test]
+fn reconfig_adds_a_server_with_a_slower_disk_under_steady_writes() {
+    let mut first = Member::new(1, &[]);
+    first.text += "initLimit=30\n";
+    first.start();
+    let mut client = first.connect();
+    wait_for_configuration(&mut client);
+    assert_eq!(client.auth("digest", "super:test"), Some(ErrorCode::Ok));
+    let mut second = Member::new(2, &[&first]);
+    let faults = second.dir.path().join("faults");
+    second.text += &format!("pinfold.diskFaults={}\n", faults.display());
+    second.start();
+    wait_for_configuration(&mut second.connect());
+    std::fs::write(faults, "slow 70").unwrap();
+
+    let mut writer = first.connect();
+    let request = reconfig(&second.line, "", -1);
+    let adding = thread::spawn(move || client.code(OpCode::Reconfig, &request));
+    while !adding.is_finished() {
+        writer.create("/busy", "");
+        writer.delete("/busy");
+    }
+    assert_eq!(adding.join().unwrap(), ErrorCode::Ok);
+}
+
+#[test]
 fn reconfig_adds_and_removes_servers() {
     let mut first = Member::new(1, &[]);
     first.start();

@@ -9,10 +9,14 @@ use raft::{INVALID_ID, StateRole};
 use super::RaftNode;
 use crate::store::LogStore;
 
-/// The number of consecutive syncs for which a healthy leader or follower may be silent.
-const SILENT_SYNCS: usize = 6;
+/// The number of consecutive syncs for which a healthy leader or follower may be silent: the
+/// running one, and four that start a log segment.
+const SILENT_SYNCS: usize = 5;
 /// The number of syncs by which one server may save its vote later than another.
 const VOTE_SKEW_SYNCS: usize = 2;
+/// The longest extension for a slow disk, in ticks. The server's ticks make this 4 s. A longer wait
+/// for a failed leader would cost clients with sessions of 10 s their locks.
+const MAX_DISK_TICKS: usize = 80;
 /// The extension after one failed election, in ticks. It doubles with each further one.
 const MIN_BACKOFF_TICKS: usize = 40;
 const MAX_BACKOFF_TICKS: usize = 160;
@@ -20,7 +24,7 @@ const MAX_BACKOFF_TICKS: usize = 160;
 /// The extension of the election timeout. All durations are in ticks.
 #[derive(Default)]
 pub(super) struct ElectionTimer {
-    /// The duration of a recent sync on this server. The peers' disks are assumed to be similar.
+    /// The sustained duration of this server's syncs, which stands in for that of its peers.
     sync_ticks: usize,
     /// The extension of the current election, for peers whose disks are slower than this one.
     backoff: usize,
@@ -33,15 +37,6 @@ pub(super) struct ElectionTimer {
 }
 
 impl ElectionTimer {
-    pub(super) fn is_disk_slow(&self) -> bool {
-        self.sync_ticks > 0
-    }
-
-    /// Returns the time for which the disk may keep a healthy server from making progress.
-    pub(super) fn tolerance(&self) -> usize {
-        SILENT_SYNCS * self.sync_ticks
-    }
-
     pub(super) fn begin_term(&mut self) {
         self.backoff = self.next_backoff;
         self.next_backoff = (2 * self.backoff).clamp(MIN_BACKOFF_TICKS, MAX_BACKOFF_TICKS);
@@ -49,8 +44,8 @@ impl ElectionTimer {
 }
 
 impl<L: LogStore> RaftNode<L> {
-    /// Reports how many whole ticks a recent sync has taken. Unless that is 0, the node extends its
-    /// election timeout, and the caller must use [`poll_persist`](Self::poll_persist).
+    /// Reports how many whole ticks a sync keeps taking, so that the node can extend its election
+    /// timeout. A single slow sync must not count.
     #[doc(hidden)]
     pub fn set_sync_ticks(&mut self, ticks: usize) {
         self.timer.sync_ticks = ticks;
@@ -99,7 +94,8 @@ impl<L: LogStore> RaftNode<L> {
             if is_leader { self.election_ticks } else { raft.randomized_election_timeout() };
         if raft.election_elapsed + 1 < timeout {
             let syncs = if has_leader { SILENT_SYNCS } else { VOTE_SKEW_SYNCS };
-            timer.remaining = timer.backoff.max(syncs * timer.sync_ticks);
+            let disk_ticks = (syncs * timer.sync_ticks).min(MAX_DISK_TICKS);
+            timer.remaining = timer.backoff.max(disk_ticks);
         } else if timer.remaining == 0 || timer.is_fixed {
             timer.backoff = 0;
         } else if is_leader {

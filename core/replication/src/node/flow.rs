@@ -14,7 +14,7 @@ use crate::translate;
 /// The number of election timeouts for which a leader may be unable to replicate.
 const STALL_TIMEOUTS: usize = 20;
 
-/// A period in which the leader has uncommitted entries and commits none of them.
+/// A period in which the leader has synced uncommitted entries, and commits none of them.
 pub(super) struct Stall {
     commit: u64,
     ticks: usize,
@@ -56,6 +56,28 @@ impl<L: LogStore> RaftNode<L> {
         result
     }
 
+    /// Passes an append to `raft`, but does not answer one that only commits the end of the log.
+    ///
+    /// The appends that carried those entries have their own responses, so another one would wake
+    /// the leader for nothing. If they were lost, the leader sends a further append after the next
+    /// heartbeat. That one commits nothing new, and is answered.
+    pub(super) fn step_append(&mut self, append: Message) -> raft::Result<()> {
+        let raft = &self.raw.raft;
+        let log = &raft.raft_log;
+        let only_commits = append.entries.is_empty()
+            && append.term == raft.term
+            && log.last_term() == raft.term
+            && append.index == log.last_index()
+            && append.commit == append.index
+            && append.commit > log.committed;
+        let queued = raft.msgs.len();
+        self.raw.step(append)?;
+        if only_commits {
+            self.raw.raft.msgs.truncate(queued);
+        }
+        Ok(())
+    }
+
     fn set_flow(&mut self, peer: u64, state: ProgressState, paused: bool) {
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(peer) {
             (progress.state, progress.paused) = (state, paused);
@@ -82,7 +104,8 @@ impl<L: LogStore> RaftNode<L> {
     pub(super) fn step_down_if_stalled(&mut self) {
         let raft = &self.raw.raft;
         let commit = raft.raft_log.committed;
-        if raft.state != StateRole::Leader || commit == raft.raft_log.last_index() {
+        // While this server's own disk stands still too, the network is not the likely cause.
+        if raft.state != StateRole::Leader || commit >= raft.raft_log.persisted {
             self.stall = None;
             return;
         }

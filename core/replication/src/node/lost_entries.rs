@@ -32,6 +32,11 @@ impl<L: LogStore> RaftNode<L> {
         })
     }
 
+    pub(crate) fn is_able_to_vote(&self, peer: NodeId) -> bool {
+        let is_active = self.progress(peer).is_some_and(|progress| progress.recent_active);
+        is_active && !self.rewound.contains(&peer)
+    }
+
     /// Returns the stored entries after `index`, from memory as far as possible. Together with a
     /// snapshot at `index`, they can replace a damaged log.
     ///
@@ -167,6 +172,20 @@ impl<L: LogStore> RaftNode<L> {
         self.saved.abstains = abstains;
         let state = self.raw.raft.hard_state();
         self.save_hard_state(&state)
+    }
+
+    /// Makes the commit index in `append` the index that an abstaining server must sync.
+    ///
+    /// The index stops moving once the server has received the log up to it. Otherwise, the appends
+    /// that arrive during each sync would keep it ahead of the disk for as long as clients write.
+    pub(super) fn record_leader_commit(&mut self, append: &Message) {
+        let log = &self.raw.raft.raft_log;
+        let awaits_only_sync = self.saved.abstains
+            && self.leader_commit <= log.committed
+            && log.term(self.leader_commit) == Ok(append.term);
+        if !awaits_only_sync {
+            self.leader_commit = append.commit;
+        }
     }
 
     /// Stops abstaining from elections if this server has caught up after losing its state.

@@ -1,8 +1,8 @@
 //! Tracks the log writes that are not durable yet, and the messages that wait for them.
 //!
-//! On a fast disk, the node waits for each sync. On a slow disk, it keeps running during a sync, so
-//! heartbeats and read index requests are not delayed. The next sync covers all entries that it
-//! has appended meanwhile.
+//! A member of an ensemble keeps running during a sync, so heartbeats and read index requests are
+//! not delayed. The next sync covers all entries that it has appended meanwhile. A standalone
+//! server has no such messages, and waits for each sync.
 
 use std::task::{Context, Poll};
 
@@ -16,6 +16,8 @@ use crate::store::{LogStore, StoreError};
 /// The writes that `raft` does not know to be durable.
 #[derive(Default)]
 pub(super) struct Writes {
+    /// `true` if the node keeps running during a sync.
+    is_background: bool,
     /// The writes that the running background sync covers.
     syncing: Option<Batch>,
     /// The writes that need another sync.
@@ -30,8 +32,6 @@ struct Batch {
     has_entries: bool,
     /// The messages that acknowledge these writes or earlier ones.
     acks: Vec<Message>,
-    /// The number of ticks for which the sync has been running.
-    ticks: usize,
 }
 
 impl Writes {
@@ -42,8 +42,16 @@ impl Writes {
 }
 
 impl<L: LogStore> RaftNode<L> {
-    /// Like [`Consensus::persist`], but does not wait for a slow disk. In that case, `context` is
-    /// woken when the running sync ends.
+    pub(crate) fn sync_in_background(&mut self) {
+        self.writes.is_background = true;
+    }
+
+    pub(crate) fn synced_index(&self) -> u64 {
+        self.raw.raft.raft_log.persisted
+    }
+
+    /// Like [`Consensus::persist`], but does not wait if the node syncs in the background. In that
+    /// case, `context` is woken when the running sync ends.
     ///
     /// # Errors
     ///
@@ -54,7 +62,7 @@ impl<L: LogStore> RaftNode<L> {
         context: &mut Context<'_>,
         send: &mut dyn FnMut(Outgoing),
     ) -> Result<(), Error> {
-        if !self.timer.is_disk_slow() {
+        if !self.writes.is_background {
             return self.persist(send);
         }
         self.poll_writes(context, send).map_err(|error| self.fatal(error))
@@ -62,15 +70,15 @@ impl<L: LogStore> RaftNode<L> {
 
     /// Returns `true` if there are writes that only a call to `persist` will finish.
     pub(super) fn must_wait_for_writes(&self) -> bool {
-        let Writes { syncing, unsynced } = &self.writes;
-        (syncing.is_some() || unsynced.is_some()) && !self.timer.is_disk_slow()
+        let Writes { is_background, syncing, unsynced } = &self.writes;
+        (syncing.is_some() || unsynced.is_some()) && !is_background
     }
 
     /// Returns `true` if the next `Ready` may be written while earlier writes are not durable.
     /// `raft` requires that a candidate's log is durable, and a snapshot replaces the log.
     pub(super) fn may_sync_in_background(&self) -> bool {
         let raft = &self.raw.raft;
-        self.timer.is_disk_slow()
+        self.writes.is_background
             && (raft.term, raft.vote) == (self.saved.term, self.saved.vote)
             && raft.snap().is_none()
     }
@@ -85,8 +93,18 @@ impl<L: LogStore> RaftNode<L> {
 
     /// Writes `ready` to the store, and sends each of its messages as early as is safe.
     ///
-    /// A candidate requests votes before it saves its own, so that all servers wait for their disks
-    /// at the same time. It counts no vote before this method returns.
+    /// `raft` requires that a persisted message waits until its `Ready` and all earlier ones are
+    /// durable. This method departs from that in two ways. Both rely on the internals of `raft`, so
+    /// its version is pinned, and an upgrade must check them again.
+    ///
+    /// 1. Only append responses wait for the log, because `raft` counts no other message as proof
+    ///    that an entry is durable. The others wait only for the term and the vote. Otherwise, a
+    ///    slow disk would delay the heartbeat responses on which every lease depends.
+    /// 2. A candidate requests votes before it saves its term and its own vote, so that all servers
+    ///    wait for their disks at the same time. The log that the request describes is already
+    ///    durable. If the candidate crashes, it may vote for another server in that term, so it
+    ///    must not win with the vote that it forgot: `step` drops every response until the term
+    ///    is saved.
     pub(super) fn write_ready(
         &mut self,
         ready: &mut Ready,
@@ -115,22 +133,6 @@ impl<L: LogStore> RaftNode<L> {
             if self.writes.syncing.as_ref().is_some_and(|batch| batch.has_entries) {
                 self.tail().store.begin_sync();
             }
-        }
-    }
-
-    /// Transfers the leadership if the running sync takes much longer than usual, while the
-    /// followers keep committing. Call this on every tick.
-    pub(super) fn hand_over_if_disk_hangs(&mut self) {
-        let Some(batch) = &mut self.writes.syncing else { return };
-        batch.ticks += 1;
-        let log = &self.raw.raft.raft_log;
-        if batch.ticks > self.election_ticks + self.timer.tolerance()
-            && log.committed > log.persisted
-            && !self.is_busy()
-            && let Some(successor) = self.successors().first()
-        {
-            tracing::warn!(successor, "transferring the leadership: a log sync does not finish");
-            self.transfer_leader(*successor);
         }
     }
 

@@ -111,6 +111,29 @@ fn leader_announces_a_commit_that_no_entry_follows() {
 }
 
 #[test]
+fn follower_answers_a_commit_notice_only_if_it_is_repeated() {
+    let mut group = Group::new(&[1, 2], &[1, 2]);
+    group.nodes.get_mut(&1).unwrap().campaign().unwrap();
+    group.run_until_idle();
+    group.delayed_appends = Some(Vec::new());
+    group.propose(1, "one").unwrap();
+    let append = group.delayed_appends.replace(Vec::new()).unwrap().remove(0);
+    group.nodes.get_mut(&2).unwrap().step(&append.bytes).unwrap();
+    group.run_until_idle();
+    let notice = group.delayed_appends.take().unwrap().remove(0);
+    let follower = group.nodes.get_mut(&2).unwrap();
+    for expected in [0, 1] {
+        let mut responses = 0;
+        follower.step(&notice.bytes).unwrap();
+        while follower.has_ready() {
+            follower.advance(&mut |_| responses += 1).unwrap();
+        }
+        assert_eq!(responses, expected);
+        assert_eq!(follower.status().commit, 2);
+    }
+}
+
+#[test]
 fn partitioned_leader_is_replaced_and_loses_its_uncommitted_entry() {
     let mut group = Group::new(&[1, 2, 3], &[1, 2, 3]);
     group.nodes.get_mut(&1).unwrap().campaign().unwrap();
@@ -273,7 +296,7 @@ fn leader_reports_a_read_error_while_catching_up_a_follower() {
 }
 
 /// Returns the store of a former member whose data directory was wiped.
-fn wiped_store(initial_voters: &[NodeId]) -> MemoryLog {
+pub(crate) fn wiped_store(initial_voters: &[NodeId]) -> MemoryLog {
     let log = MemoryLog::with_voters(initial_voters);
     log.0.lock().unwrap().start.hard_state.abstains = true;
     log
@@ -349,7 +372,7 @@ fn copy_store(group: &Group, id: NodeId) -> MemoryLog {
     copy
 }
 
-fn restart_on(group: &mut Group, id: NodeId, store: MemoryLog) {
+pub(crate) fn restart_on(group: &mut Group, id: NodeId, store: MemoryLog) {
     group.nodes.insert(id, RaftNode::new(&NodeConfig::new(id), store).unwrap());
     group.committed.remove(&id);
 }

@@ -2,16 +2,19 @@
 
 use std::task::{Context, Waker};
 
-use pinfold_replication::{Consensus, NodeId, Role};
+use pinfold_replication::{Consensus, NodeId, Role, internal};
 
-use crate::group::Group;
+use crate::group::{Group, restart_on, wiped_store};
 
 /// Returns a group that server 1 leads, in which a sync takes `sync_ticks`.
 fn slow_group(sync_ticks: usize) -> Group {
     let mut group = Group::new(&[1, 2, 3], &[1, 2, 3]);
     group.nodes.get_mut(&1).unwrap().campaign().unwrap();
     group.run_until_idle();
-    group.nodes.values_mut().for_each(|node| node.set_sync_ticks(sync_ticks));
+    for node in group.nodes.values_mut() {
+        internal::sync_in_background(node);
+        node.set_sync_ticks(sync_ticks);
+    }
     group
 }
 
@@ -47,7 +50,7 @@ fn entry_commits_only_after_a_sync_that_began_after_its_write() {
 fn leader_may_be_silent_for_several_slow_syncs() {
     let mut group = slow_group(10);
     group.partitioned = Some(1);
-    group.tick(65);
+    group.tick(55);
     assert_eq!(group.nodes[&1].status().role, Role::Leader);
     assert_eq!(group.nodes[&2].status().leader, Some(1));
     group.tick(60);
@@ -84,12 +87,38 @@ fn follower_with_a_slow_disk_does_not_delay_a_failover() {
 }
 
 #[test]
-fn leader_whose_sync_hangs_transfers_the_leadership() {
+fn very_slow_disks_delay_a_failover_by_a_bounded_time() {
+    let mut group = slow_group(40);
+    group.nodes.remove(&1);
+    group.tick(100);
+    assert!(group.leader().is_some());
+}
+
+#[test]
+fn leader_stays_while_all_disks_stand_still() {
     let mut group = slow_group(1);
-    group.propose(1, "committed without the leader").unwrap();
-    [2, 3].into_iter().for_each(|id| end_sync(&mut group, id));
-    group.tick(10);
+    let term = group.nodes[&1].status().term;
+    group.propose(1, "unsynced").unwrap();
+    group.tick(400);
     assert_eq!(group.leader(), Some(1));
-    group.tick(10);
-    assert_eq!(group.leader(), Some(2));
+    assert_eq!(group.nodes[&1].status().term, term);
+}
+
+#[test]
+fn wiped_server_votes_again_although_entries_commit_during_each_of_its_syncs() {
+    let mut group = slow_group(1);
+    restart_on(&mut group, 3, wiped_store(&[1, 2, 3]));
+    internal::sync_in_background(group.nodes.get_mut(&3).unwrap());
+    group.nodes.get_mut(&3).unwrap().set_sync_ticks(1);
+    for _ in 0..10 {
+        group.tick(1);
+        group.propose(1, "steady").unwrap();
+        for id in [1, 2] {
+            end_sync(&mut group, id);
+        }
+        let wiped = &group.nodes[&3];
+        assert!(wiped.is_abstaining() || internal::synced_index(wiped) > 0);
+        end_sync(&mut group, 3);
+    }
+    assert!(!group.nodes[&3].is_abstaining());
 }
