@@ -282,7 +282,7 @@ fn files(disk: &SimDisk) -> Files {
     lasting.filter_map(|path| Some((path.clone(), disk.contents(&path)?))).collect()
 }
 
-fn check_voter(disk: &SimDisk) -> Result<(), String> {
+pub(super) fn check_voter(disk: &SimDisk) -> Result<(), String> {
     let register = inspect(disk)?.register(REGISTER).map_err(|it| it.without_remedy())?;
     let state = register.and_then(|bytes| decode_register(&bytes));
     verify!(state.is_some_and(|it| it.term > 0 && !it.abstains), "its register is {state:?}")

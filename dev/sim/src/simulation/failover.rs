@@ -7,6 +7,7 @@ use tokio::task::JoinHandle;
 use crate::CrashKind;
 use crate::faults::failover::Failover;
 use crate::faults::timing::Target;
+use crate::simulation::damage::check_voter;
 use crate::simulation::injection::FollowUp;
 use crate::simulation::{OPERATOR, Simulation};
 use crate::workload::probes;
@@ -92,6 +93,12 @@ impl Simulation {
                 self.server(leader).disk_paused_until_ms = self.config.recovery_from_ms();
             }
             FailoverStep::CrashLeader { all_ready, kind } if all_ready.is_finished() => {
+                // A missing vote prevents the election only if the crash is badly timed.
+                for id in 1..=self.config.initial_servers() {
+                    let result = check_voter(&self.server(id).disk)
+                        .map_err(|reason| format!("server {id} is ready, but {reason}"));
+                    self.recorder.check(|_| result);
+                }
                 self.crash(leader, kind, self.remaining_fault_ms());
             }
             FailoverStep::CrashLeader { .. } => self.continue_failover(POLL_MS, step),
