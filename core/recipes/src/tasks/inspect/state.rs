@@ -30,8 +30,8 @@ const MAX_REASON: usize = 512;
 pub(super) struct WaitContext {
     workforce: Workforce,
     controls: Controls,
-    /// The number of running tasks of each limit key. It is read for the first limited task.
-    running: OnceCell<HashMap<String, u32>>,
+    /// The running tasks of each limit key. They are read for the first limited task.
+    running: OnceCell<HashMap<String, LimitUsage>>,
 }
 
 impl Inspector<'_> {
@@ -43,6 +43,7 @@ impl Inspector<'_> {
         let registrations = self.all_children(&self.layout.workers())?;
         let workers = registrations.iter().take(MAX_WORKERS_READ).filter_map(|(id, znode)| {
             Some(RegisteredWorker {
+                id: id.clone(),
                 head: worker_head(&znode.as_ref()?.data)?,
                 is_paused: self.is_worker_paused(id),
                 assigned: self.assigned_to(id),
@@ -110,7 +111,12 @@ impl Inspector<'_> {
                 _ => LimitUsage::default(),
             });
         let restrictions = Restrictions { control, usage };
-        let mut wait = explain(&task.head, standing, &context.workforce, &restrictions)?;
+        let follows =
+            task.head.scheduling.follows.filter(|_| matches!(standing, Standing::Due { .. }));
+        let mut wait = match follows.and_then(|other| self.locate(&other.expand()).ok()) {
+            Some(other) if other.sequel.is_some() => WaitReason::follows(&other.id, &other.worker),
+            _ => explain(task, standing, &context.workforce, &restrictions)?,
+        };
         wait.reason = shorten(&wait.reason, MAX_REASON);
         Some(wait)
     }
@@ -123,26 +129,33 @@ impl Inspector<'_> {
             Some(record.aged(&znode.stat, self.tree.now_ms()).total())
         });
         let running = context.running.get_or_init(|| self.count_running(&context.workforce));
+        let usages = || counted.keys().filter_map(|key| running.get(key));
         LimitUsage {
-            running: counted.keys().filter_map(|key| running.get(key)).sum(),
+            running: usages().map(|usage| usage.running).sum(),
+            cancelled_on: usages().find_map(|usage| usage.cancelled_on.clone()),
             starts: starts.unwrap_or(0),
         }
     }
 
     /// Counts the readable assignments and the lingering handlers of each limit key.
-    fn count_running(&self, workforce: &Workforce) -> HashMap<String, u32> {
+    fn count_running(&self, workforce: &Workforce) -> HashMap<String, LimitUsage> {
         let workers = self.all_children(&self.layout.assign()).unwrap_or_default();
         let assignments = workers.iter().flat_map(|(worker, _)| {
-            self.all_children(&self.layout.assignments(worker)).unwrap_or_default()
+            let tasks = self.all_children(&self.layout.assignments(worker)).unwrap_or_default();
+            tasks.into_iter().map(move |(_, znode)| (worker, znode))
         });
-        let assigned = assignments.take(MAX_ASSIGNMENTS_READ).filter_map(|(_, znode)| {
-            let (head, _) = decode::<TaskHead>(&znode?.data).ok()?;
-            Some(head.limit_keys())
-        });
-        let lingering = workforce.workers.iter().flat_map(|it| it.head.lingering.iter().cloned());
-        let mut running = HashMap::new();
-        for key in assigned.flatten().flatten().chain(lingering) {
-            *running.entry(key).or_default() += 1;
+        let mut running = HashMap::<_, LimitUsage>::new();
+        for (worker, znode) in assignments.take(MAX_ASSIGNMENTS_READ) {
+            let record = znode.and_then(|znode| decode::<TaskHead>(&znode.data).ok());
+            let Some((head, _)) = record else { continue };
+            for key in head.limit_keys().into_iter().flatten() {
+                running.entry(key).or_default().add_running(worker, head.mark().is_some());
+            }
+        }
+        for worker in &workforce.workers {
+            for key in &worker.head.lingering {
+                running.entry(key.clone()).or_default().add_running(&worker.id, true);
+            }
         }
         running
     }

@@ -100,7 +100,19 @@ impl FoundTask {
             found.head.history.last = Some(LastFailure { cause, reason, trace });
             found.payload = Some((data.clone(), data.len()));
         }
+        found.order_times();
         found
+    }
+
+    /// Keeps the start from preceding the submission, and the end from preceding either. Each time
+    /// is a different client's estimate of the servers' clock.
+    fn order_times(&mut self) {
+        let history = &mut self.head.history;
+        if history.started != 0 {
+            history.started = history.started.max(history.submitted);
+        }
+        self.ended_ms =
+            self.ended_ms.map(|ended| ended.max(history.started).max(history.submitted));
     }
 
     fn read_record(&mut self, data: &Bytes) -> Result<(), String> {
@@ -209,6 +221,28 @@ impl FoundTask {
             TaskState::Assigned => layout.assignment(worker, id),
             TaskState::Done => layout.result(id),
             TaskState::Dead => layout.dead_letter(id),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::payload::encode;
+
+    #[test]
+    fn times_are_in_order_although_the_clients_disagree_about_the_clock() {
+        for (started, ended, expected) in [
+            (98, 99, (100, 100)),
+            (105, 103, (105, 105)),
+            (101, 102, (101, 102)),
+            (0, 102, (0, 102)),
+        ] {
+            let head = ResultHead { submitted: 100, started, ended, ..ResultHead::default() };
+            let id = TaskId::parse("t-0000000001").expect("valid task ID");
+            let data = encode(&head, b"");
+            let found = FoundTask::new(id, TaskState::Done, String::new(), data, Stat::default());
+            assert_eq!((found.head.history.started, found.ended_ms.unwrap_or(0)), expected);
         }
     }
 }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::tasks::model::state::Standing;
+use crate::tasks::model::task::FoundTask;
 use crate::tasks::record::function_control::FunctionControl;
 use crate::tasks::record::key_limit::{CountedLimit, KeyLimit};
 use crate::tasks::record::needs::Needs;
-use crate::tasks::record::{TaskHead, WorkerHead};
+use crate::tasks::record::{TaskHead, TaskId, WorkerHead};
 
 /// The maximum number of workers whose registrations a reader puts into a [`Workforce`].
 pub(crate) const MAX_WORKERS_READ: usize = 256;
@@ -40,6 +41,20 @@ impl WaitReason {
         WaitReason { reason: reason.into(), is_unserved: false, is_queued: false }
     }
 
+    /// Returns the reason of a task that has taken its key from a cancelled one on `worker`.
+    pub(crate) fn follows(cancelled: &TaskId, worker: &str) -> WaitReason {
+        WaitReason::expected(format!(
+            "the task waits for the handler of {cancelled}, which had its key, to return on worker \
+             {worker}"
+        ))
+    }
+
+    fn restarting(worker: &str) -> WaitReason {
+        let reason =
+            format!("the task waits for its cancelled handler to return on worker {worker}");
+        WaitReason::expected(reason)
+    }
+
     fn unserved(reason: impl Into<String>) -> WaitReason {
         WaitReason { is_unserved: true, ..WaitReason::expected(reason) }
     }
@@ -67,6 +82,7 @@ pub(crate) struct Workforce {
 
 #[derive(Debug)]
 pub(crate) struct RegisteredWorker {
+    pub(crate) id: String,
     pub(crate) head: WorkerHead,
     pub(crate) is_paused: bool,
     /// The number of the worker's assignments.
@@ -81,17 +97,37 @@ impl RegisteredWorker {
 }
 
 /// The tasks and starts that count against the limit of a key.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct LimitUsage {
     /// The number of assigned tasks and lingering handlers. Counting may stop at the limit.
     pub(crate) running: u32,
     /// The number of starts within the limit's period.
     pub(crate) starts: u32,
+    /// A worker on which a cancelled handler counts as running.
+    pub(crate) cancelled_on: Option<String>,
 }
 
 impl LimitUsage {
+    /// Counts an assigned task or a lingering handler of `worker`.
+    pub(crate) fn add_running(&mut self, worker: &str, is_cancelled: bool) {
+        self.running += 1;
+        if is_cancelled {
+            self.cancelled_on.get_or_insert_with(|| worker.to_owned());
+        }
+    }
+
+    /// Returns the end of a reason, if a cancelled handler helps to fill `limit`.
+    fn describe_cancelled(&self, limit: &KeyLimit) -> String {
+        match &self.cancelled_on {
+            Some(worker) if (1..=self.running).contains(&limit.max_running) => {
+                format!("; a cancelled handler has not returned on worker {worker}")
+            }
+            _ => String::new(),
+        }
+    }
+
     /// Returns `true` if `limit` has no room for another task.
-    pub(crate) fn exhausts(self, limit: &KeyLimit) -> bool {
+    pub(crate) fn exhausts(&self, limit: &KeyLimit) -> bool {
         let is_reached = |used: u32, max: u32| max > 0 && used >= max;
         is_reached(self.running, limit.max_running) || is_reached(self.starts, limit.max_starts)
     }
@@ -117,12 +153,16 @@ impl Restrictions {
     /// Returns why a task has to wait, or `None` if its limits have room.
     fn explain_limits(&self, head: &TaskHead) -> Option<String> {
         let [own, of_function] = Restrictions::limits(head, &self.control);
-        if of_function.is_some_and(|it| self.usage[1].exhausts(&it.limit)) {
+        let [own_usage, function_usage] = &self.usage;
+        if let Some(counted) = of_function.filter(|counted| function_usage.exhausts(&counted.limit))
+        {
             let (name, limit) = (head.options.needs.function(), self.control.limit());
-            return Some(format!("{name} has reached its limit of {limit}"));
+            let cancelled = function_usage.describe_cancelled(&counted.limit);
+            return Some(format!("{name} has reached its limit of {limit}{cancelled}"));
         }
-        let own = own.filter(|it| self.usage[0].exhausts(&it.limit));
-        own.map(|it| format!("the task waits for its limit of {}", it.limit))
+        let limit = own.filter(|counted| own_usage.exhausts(&counted.limit))?.limit;
+        let cancelled = own_usage.describe_cancelled(&limit);
+        Some(format!("the task waits for its limit of {limit}{cancelled}"))
     }
 }
 
@@ -137,11 +177,12 @@ impl TaskHead {
 ///
 /// `workforce` and `restrictions` matter only for a due task.
 pub(crate) fn explain(
-    head: &TaskHead,
+    task: &FoundTask,
     standing: Standing,
     workforce: &Workforce,
     restrictions: &Restrictions,
 ) -> Option<WaitReason> {
+    let head = &task.head;
     Some(match standing {
         Standing::Blocked { input, done } => {
             let input = input.expand();
@@ -159,9 +200,7 @@ pub(crate) fn explain(
         Standing::Orphaned { .. } => {
             WaitReason::expected("the worker has vanished, and the task has not been reclaimed yet")
         }
-        Standing::Restarting => {
-            WaitReason::expected("the task waits for its cancelled handler to return")
-        }
+        Standing::Restarting => WaitReason::restarting(&task.worker),
         Standing::Running | Standing::Done | Standing::Failed | Standing::Cancelled => return None,
     })
 }
@@ -179,6 +218,7 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: &Restrictio
     let knows_all = *registered <= MAX_WORKERS_READ;
     let has_limit = head.options.limit.is_some() || !restrictions.control.limit().is_empty();
     let reached_limit = restrictions.explain_limits(head);
+    let has_handler = |worker: &&RegisteredWorker| head.awaits_handler([&worker.head].into_iter());
     if *is_paused {
         WaitReason::expected("the queue is paused")
     } else if restrictions.control.is_paused() {
@@ -198,8 +238,8 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: &Restrictio
         WaitReason::unserved(NO_WORKER_FOR_LIMIT)
     } else if knows_all && lacks_links {
         WaitReason::unserved(NO_WORKER_FOR_LINKS)
-    } else if head.awaits_handler(workers.iter().map(|worker| &worker.head)) {
-        WaitReason::expected("the task waits for its cancelled handler to return")
+    } else if let Some(worker) = workers.iter().find(has_handler) {
+        WaitReason::restarting(&worker.id)
     } else if let Some(reason) = reached_limit {
         WaitReason::expected(reason)
     } else if knows_all && all(|worker| worker.is_paused || worker.is_full()) {

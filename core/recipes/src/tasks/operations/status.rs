@@ -161,9 +161,7 @@ impl StateReader {
         if let Standing::Due { .. } = standing
             && let Some(other) = retry_on_disconnect(&self.client, read).await?
         {
-            let reason =
-                format!("the task waits for the handler of {}, which had its key", other.task);
-            return Ok((standing, Some(WaitReason::expected(reason))));
+            return Ok((standing, Some(WaitReason::follows(&other.task, &other.worker))));
         }
         let (workforce, restrictions) = match standing {
             Standing::Due { .. } => {
@@ -174,7 +172,7 @@ impl StateReader {
             }
             _ => Default::default(),
         };
-        Ok((standing, explain(&task.head, standing, &workforce, &restrictions)))
+        Ok((standing, explain(task, standing, &workforce, &restrictions)))
     }
 
     /// Reads the results that a waiting task awaits, until one is missing. The batches start with
@@ -329,7 +327,12 @@ impl StateReader {
                         capable.lock().insert(function.to_owned(), (*id).to_owned());
                     }
                 }
-                workers.push(RegisteredWorker { head, is_paused, assigned: 0 });
+                workers.push(RegisteredWorker {
+                    id: (*id).to_owned(),
+                    head,
+                    is_paused,
+                    assigned: 0,
+                });
             }
             if is_served && has_master && task.is_some_and(|task| !task.depends_on_handlers()) {
                 break;

@@ -172,7 +172,7 @@ async fn retry_and_on_failure_wait_for_the_cancelled_handler() {
     assert!(!stage.queue.retry(&running.task).await.unwrap());
     let status = stage.queue.status(&running.task).await.unwrap().unwrap();
     assert_eq!(status.state(), TaskState::Waiting);
-    assert!(status.waits_for.contains("cancelled handler"), "{status:?}");
+    assert!(status.waits_for.ends_with("cancelled handler to return on worker w"), "{status:?}");
     stage.expect_no_start().await;
 
     stage.host().free_slot(&running);
@@ -213,6 +213,8 @@ async fn cancelled_handler_takes_exactly_one_place_of_its_limit_and_its_worker()
     stage.wait_for_registration("lingering").await;
     let next = stage.submit(limited(1)).await;
     stage.expect_no_start().await;
+    let status = stage.queue.status(&next).await.unwrap().unwrap();
+    assert!(status.waits_for.ends_with("has not returned on worker w"), "{status:?}");
     assert!(stage.queue.cancel(&next, "").await.unwrap());
     let beside = stage.run(limited(2)).await;
     stage.worker.worker().complete(&beside, Bytes::new()).await.unwrap();
@@ -242,6 +244,7 @@ async fn next_job_of_a_key_is_created_at_once_and_starts_after_the_handler() {
     assert_eq!(stage.submit(keyed().replace(true)).await, last);
     let status = stage.queue.status(&last).await.unwrap().unwrap();
     assert!(status.waits_for.contains(running.task.as_str()), "{status:?}");
+    assert!(status.waits_for.ends_with("on worker w"), "{status:?}");
     stage.expect_no_start().await;
     stage.host().free_slot(&running);
     assert_eq!(stage.next_start().await.task, last);

@@ -37,28 +37,36 @@ pub(super) async fn read_usage(
     if limit.max_running == 0 {
         return Ok(usage);
     }
-    for key in workers.iter().flat_map(|worker| &worker.head.lingering) {
-        usage.running += u32::from(counts(key));
+    for worker in workers {
+        for _ in worker.head.lingering.iter().filter(|key| counts(key)) {
+            usage.add_running(&worker.id, true);
+        }
     }
     let heads = HeadReader::default();
-    let read = async |parent: &str, names: &[String]| {
-        heads.read(client, parent, &Vec::from_iter(names.iter().map(String::as_str))).await
+    let read = async |worker: &str, names: &[String]| {
+        let parent = layout.assignments(worker);
+        heads.read(client, &parent, &Vec::from_iter(names.iter().map(String::as_str))).await
     };
     for lists in list_assignments(client, layout).await?.chunks(window(client, WORKERS_PER_BATCH)) {
         if usage.exhausts(limit) {
             break;
         }
-        let reads: Vec<_> = lists.iter().map(|(parent, names)| read(parent, names)).collect();
-        for read in join_all(reads).await.into_iter().flatten() {
-            let record = none_if_unreadable(read)?.and_then(|(data, _)| decode(&data).ok());
-            let keys = record.map(|(head, _): (TaskHead, _)| head.limit_keys()).unwrap_or_default();
-            usage.running += u32::from(keys.iter().flatten().any(counts));
+        let reads: Vec<_> = lists.iter().map(|(worker, names)| read(worker, names)).collect();
+        for ((worker, _), reads) in lists.iter().zip(join_all(reads).await) {
+            for read in reads {
+                if let Some((data, _)) = none_if_unreadable(read)?
+                    && let Ok((head, _)) = decode::<TaskHead>(&data)
+                    && head.limit_keys().iter().flatten().any(counts)
+                {
+                    usage.add_running(worker, head.mark().is_some());
+                }
+            }
         }
     }
     Ok(usage)
 }
 
-/// Returns the names of up to `MAX_ASSIGNMENTS_READ` assignments, by the path of their parent.
+/// Returns the names of up to `MAX_ASSIGNMENTS_READ` assignments, by the ID of their worker.
 async fn list_assignments(
     client: &Client,
     layout: &Layout,
@@ -69,11 +77,11 @@ async fn list_assignments(
         workers.iter().take(MAX_WORKERS_READ).map(|worker| layout.assignments(worker)).collect();
     let listings = bulk::list_each(client, &parents).await?;
     let (mut lists, mut room) = (Vec::new(), MAX_ASSIGNMENTS_READ);
-    for (parent, listing) in parents.into_iter().zip(listings) {
+    for (worker, listing) in workers.into_iter().zip(listings) {
         let mut names = none_if_unreadable(listing)?.unwrap_or_default();
         names.truncate(room);
         room -= names.len();
-        lists.extend((!names.is_empty()).then_some((parent, names)));
+        lists.extend((!names.is_empty()).then_some((worker, names)));
     }
     Ok(lists)
 }

@@ -242,7 +242,7 @@ async fn cancelled_handler_holds_back_its_retry_and_its_limit_until_it_returns()
         }
     };
     assert_eq!(next_task().await, later);
-    assert!(flow.waits_for(&handlers[0].task).await.contains("cancelled handler"));
+    assert!(flow.waits_for(&handlers[0].task).await.contains("handler to return on worker"));
     host.free_slot(&handlers[0]);
     assert_eq!(next_task().await, handlers[0].task);
 }
