@@ -143,6 +143,10 @@ pub(crate) struct Submit {
     /// Sets the job's priority. Jobs with a higher priority are assigned first.
     #[arg(long, default_value_t = 0, value_name = "NUMBER", allow_negative_numbers = true)]
     priority: i32,
+    /// Sets a key such as a customer. Within a priority, the keys that have waiting jobs take
+    /// turns.
+    #[arg(long, value_name = "KEY", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    fairness_key: Option<String>,
     /// Delays the job by this duration, such as 500ms, 5s or 1h30m.
     #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
     delay: Duration,
@@ -382,6 +386,7 @@ impl Submit {
             .max_backoff(time(legacy.max_backoff_ms, self.max_backoff))
             .delay(time(legacy.delay_ms, self.delay))
             .priority(self.priority)
+            .fairness_key(self.fairness_key.as_deref().unwrap_or_default())
             .needs(&self.needs)
             .after(&self.after)
             .schedule_to_start(time(legacy.schedule_to_start_ms, self.schedule_to_start))

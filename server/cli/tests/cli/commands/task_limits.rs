@@ -1,4 +1,4 @@
-//! Tests of the flags that limit the tasks of a key.
+//! Tests of the flags that limit and order the tasks of a key.
 
 use crate::commands::{run, server, text};
 
@@ -18,4 +18,20 @@ fn limit_flags_apply_to_tasks_and_schedules() {
     let keyless = run(&server, &["queue", "submit", "/q", "x", "--max-running", "2"]);
     assert_eq!(keyless.status.code(), Some(125));
     assert!(text(&keyless.stderr).contains("need a limit_key"), "{keyless:?}");
+}
+
+#[test]
+fn jobs_with_fairness_keys_take_turns() {
+    let server = server();
+    let submit = |key: &str| run(&server, &["queue", "submit", "/q", "x", "--fairness-key", key]);
+    let jobs = ["ann", "ann", "bob"].map(|key| text(&submit(key).stdout).trim().to_owned());
+    run(&server, &["queue", "work", "/q", "--tasks", "2", "--", "cat"]);
+    for (job, state) in jobs.iter().zip(["done", "waiting", "done"]) {
+        let status = run(&server, &["queue", "status", "/q", job]);
+        assert!(text(&status.stdout).starts_with(&format!("{job}  {state}")), "{status:?}");
+    }
+    assert_eq!(submit("").status.code(), Some(2));
+    let long_key = "k".repeat(256);
+    let rejected = submit(&long_key);
+    assert!(text(&rejected.stderr).contains("the limit is 255"), "{rejected:?}");
 }
