@@ -1170,7 +1170,7 @@ typedef struct pinfold_submit_options_t {
     int32_t reserved_after_share_last_attempt;
     /**
      * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have
-     * waiting tasks take turns. The tasks without one count as one key. NULL is treated as an
+     * waiting tasks take turns. Each name's keyless tasks share a turn. NULL is treated as an
      * empty string.
      */
     const char *fairness_key;

@@ -1430,7 +1430,7 @@ struct SubmitOptions {
     /// only one attempt then fails if that process ends because of another task.
     bool share_last_attempt = false;
     /// A key such as a customer, of at most 255 bytes. Within a priority, the keys that have
-    /// waiting tasks take turns. The tasks without one count as one key.
+    /// waiting tasks take turns. Each name's keyless tasks share a turn.
     std::string fairness_key{};
 };
 

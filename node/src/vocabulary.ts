@@ -1034,7 +1034,7 @@ export interface SubmitOptions {
   readonly shareLastAttempt?: boolean | undefined;
   /**
    * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting
-   * tasks take turns. The tasks without one count as one key. Default: none.
+   * tasks take turns. Each name's keyless tasks share a turn. Default: none.
    */
   readonly fairnessKey?: string | undefined;
 }

@@ -280,7 +280,7 @@ pub struct pinfold_submit_options_t {
     /// Reserved. The library ignores this field.
     pub reserved_after_share_last_attempt: i32,
     /// A key such as a customer, of at most 255 bytes. Within a priority, the keys that have
-    /// waiting tasks take turns. The tasks without one count as one key. NULL is treated as an
+    /// waiting tasks take turns. Each name's keyless tasks share a turn. NULL is treated as an
     /// empty string.
     pub fairness_key: *const c_char,
 }

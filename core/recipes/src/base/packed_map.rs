@@ -124,11 +124,6 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
         self.remove_at(0, 0)
     }
 
-    pub(crate) fn pop_last(&mut self) -> Option<(K, V)> {
-        let at = self.chunks.back()?.len() - 1;
-        self.remove_at(self.chunks.len() - 1, at)
-    }
-
     fn remove_at(&mut self, index: usize, at: usize) -> Option<(K, V)> {
         let chunk = self.chunks.get_mut(index)?;
         let entry = chunk.remove(at)?;
@@ -199,8 +194,7 @@ mod tests {
             let key = (seed >> 33) % 3_000;
             // The map grows and shrinks in turns.
             match (seed >> 20) % if step / 10_000 % 2 == 0 { 16 } else { 5 } {
-                0 => assert_eq!(map.pop_first(), model.pop_first()),
-                1 => assert_eq!(map.pop_last(), model.pop_last()),
+                0 | 1 => assert_eq!(map.pop_first(), model.pop_first()),
                 2 | 3 => assert_eq!(map.remove(key), model.remove(&key)),
                 _ => {
                     map.insert(key, step);

@@ -113,7 +113,7 @@ class PlainTaskOptions(TypedDict, total=False):
     max_waiting: int | None
     """Makes the submission fail with ``QUEUE_FULL`` if more than this number of tasks would be waiting in the queue. Concurrent submitters can exceed it slightly. ``None`` means no limit."""
     fairness_key: str | Callable[..., object] | None
-    """A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting tasks take turns. The tasks without one count as one key."""
+    """A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting tasks take turns. Each name's keyless tasks share a turn."""
 
 
 # For each of these options, its name in the API table and its type.

@@ -191,7 +191,7 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         Kind::Text,
         Default::Empty,
         "A key such as a customer, of at most 255 bytes. Within a priority, the keys that have \
-         waiting tasks take turns. The tasks without one count as one key.",
+         waiting tasks take turns. Each name's keyless tasks share a turn.",
     ),
 ];
 

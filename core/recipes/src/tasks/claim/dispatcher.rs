@@ -214,8 +214,6 @@ impl Dispatcher {
         }
         self.backlog
             .serve(&self.abilities, self.held_functions.as_ref().unwrap_or(&BTreeSet::new()));
-        // Promote the longest-waiting task first, so that the read below fetches its payload.
-        self.backlog.promote(Instant::now());
         // Read the waiting tasks even if the queue is paused. We still have to enforce their start
         // deadlines.
         self.read_ahead().await?;

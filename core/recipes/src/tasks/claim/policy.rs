@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::tasks::master::backlog::{Backlog, Ready};
+use crate::tasks::master::backlog::{Backlog, Ready, Selection};
 use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion, TaskKind};
 use crate::tasks::model::placement::{Health, RECONSIDER_INTERVAL, Throttle, acceptable};
 use crate::tasks::operations::settlement::Settlement;
@@ -130,7 +130,7 @@ impl ClaimPolicy {
     pub(crate) fn peers_to_read(&self, backlog: &Backlog, now: Instant) -> Vec<String> {
         let is_needed = !self.unread_peers.is_empty()
             && (self.local.values().any(|local| local.throttle.is_failing(now))
-                || backlog.fronts().any(|(_, lane)| lane.is_retry()));
+                || backlog.open_lanes().any(|lane| lane.is_retry()));
         if is_needed { self.unread_peers.iter().cloned().collect() } else { Vec::new() }
     }
 
@@ -171,7 +171,7 @@ impl ClaimPolicy {
         while let Ok(claim) = self.ended.1.try_recv() {
             self.on_claim_ended(claim, now);
         }
-        if self.draining_since.is_some() && backlog.fronts().all(|(_, lane)| !lane.is_isolated()) {
+        if self.draining_since.is_some() && backlog.open_lanes().all(|lane| !lane.is_isolated()) {
             self.draining_since = None;
         }
     }
@@ -195,28 +195,32 @@ impl ClaimPolicy {
         skip: usize,
         now: Instant,
     ) -> Option<Ready> {
-        let mut lanes = backlog.lanes_by_rank();
-        lanes.retain(|lane| lane.accepts(abilities));
-        let owes_round = self.suspects.owes_round && lanes.iter().any(|lane| !lane.is_isolated());
-        for lane in &lanes {
-            let mut candidates = (0..).map_while(|position| backlog.candidate(lane, position, now));
+        let group = backlog.group_of(abilities)?;
+        let mut selection = Selection::default();
+        selection.begin(backlog, vec![group]);
+        selection.rank(backlog, |lane| !lane.is_isolated() || lane.accepts(abilities), now);
+        let owes_round = self.suspects.owes_round
+            && backlog.open_lanes().any(|lane| !lane.is_isolated() && lane.accepts(abilities));
+        while let Some(mut candidate) = selection.next(backlog) {
+            let is_isolated = candidate.lane.is_isolated();
             let is_admitted =
-                self.suspects.admits(lane.kind, now) && !(owes_round && lane.is_isolated());
-            let found = candidates.position(|(ready, waited)| {
-                is_admitted && self.is_acceptable(worker, &ready.head, waited, now)
-            });
-            // An isolated attempt holds back all later tasks until the current claims have ended.
-            let must_drain = found.is_some()
-                && lane.is_isolated()
-                && self.claims > 0
-                && !self.has_drained_too_long(now);
-            if let Some(position) = found.filter(|_| !must_drain) {
-                return backlog.take(lane, if lane.is_retry() { position } else { skip });
+                self.suspects.admits(candidate.lane.kind, now) && !(owes_round && is_isolated);
+            match backlog.record(&candidate, now) {
+                Some((ready, waited))
+                    if is_admitted && self.is_acceptable(worker, &ready.head, waited, now) =>
+                {
+                    // An isolated attempt holds back all later tasks until the current claims end.
+                    if is_isolated && self.claims > 0 && !self.has_drained_too_long(now) {
+                        self.timer = Some(now + RECONSIDER_INTERVAL);
+                        return None;
+                    }
+                    backlog.skip_ahead(&mut candidate, skip);
+                    return selection.take(backlog, &candidate, group);
+                }
+                Some(_) => selection.refuse(&candidate),
+                None => selection.await_record(&candidate),
             }
             self.timer = Some(now + RECONSIDER_INTERVAL);
-            if must_drain {
-                break;
-            }
         }
         None
     }

@@ -1,28 +1,30 @@
 //! An in-memory index of the waiting tasks. A master or a dispatcher uses it to pick the next task
 //! to assign.
 //!
-//! Tasks of one kind that need the same abilities are grouped into a lane. Each lane is ordered by
-//! priority, by the turns of fairness keys, and then by age. A delayed task enters its lane when it
-//! is due, and a limited task when its limit has room. Payloads are cached up to a size limit, and
-//! an evicted payload is fetched again when it is needed.
+//! [`selection`] has the rule for the order. Due tasks of one kind that need the same abilities
+//! form a [`lane`], which has one [`queue`] for each limit. Payloads are cached up to a size limit,
+//! and an evicted payload is fetched again when it is needed.
 //!
 //! Apart from its listings, the backlog performs no I/O. Its owner reads the tasks and passes
 //! them in.
 
 mod blocked;
 mod cache;
-mod gate;
 pub(crate) mod hidden;
+mod lane;
 mod lanes;
+mod limits;
 mod listed;
 mod marks;
+mod promotion;
+mod queue;
 mod ready;
+mod ring;
+mod selection;
 mod slot;
-mod turns;
 pub(crate) mod unknown;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::{Client, Error, ErrorCode};
@@ -30,18 +32,20 @@ use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
 use self::blocked::BlockedRecords;
-use self::gate::Gate;
-pub(crate) use self::lanes::{AbilitySets, LaneId, Rank};
-use self::lanes::{Lane, Lanes};
+pub(crate) use self::lanes::{AbilitySets, LaneId};
+use self::lanes::{LaneIndex, Lanes};
+use self::limits::LimitKeys;
 use self::listed::Listed;
 pub(crate) use self::listed::PageRequest;
 pub(crate) use self::marks::ReadMarks;
 use self::marks::Rounds;
+use self::promotion::Age;
+pub(crate) use self::promotion::PROMOTION_INTERVAL;
 use self::ready::size;
 pub(crate) use self::ready::{Ready, decode_ready};
+use self::ring::Ring;
+pub(crate) use self::selection::{Candidate, Selection};
 use self::slot::{Metadata, Profiles, Slot, Source};
-pub(crate) use self::turns::Order;
-use self::turns::{NO_ROUND, PAST_ROUND, Turns};
 use crate::base::packed_map::PackedMap;
 use crate::base::payload::MAX_PAYLOAD;
 use crate::tasks::layout::Layout;
@@ -51,13 +55,6 @@ use crate::tasks::model::delays::{ClockReading, Delays};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::{CompactId, Moment};
 
-/// The number of assignments between two promotions. To prevent starvation, a promotion moves the
-/// longest-waiting task to the front regardless of its priority.
-pub(crate) const PROMOTION_INTERVAL: u32 = 16;
-/// The minimum time that a task must wait before it can be promoted.
-const MIN_WAIT_FOR_PROMOTION: Duration = Duration::from_secs(10);
-/// The pause after a search of all lanes has found no task to promote.
-const PROMOTION_SEARCH_DELAY: Duration = Duration::from_millis(100);
 /// The delay before a task is read again after the server has rejected a read.
 const REREAD_DELAY: Duration = Duration::from_secs(5);
 
@@ -90,8 +87,8 @@ pub(crate) struct Backlog {
     /// A moving average of recent record sizes in bytes, used as the estimate for unread records.
     average_size: usize,
     lanes: Lanes,
-    turns: Turns,
-    gate: Gate,
+    ring: Ring,
+    limit_keys: LimitKeys,
     blocked: BlockedRecords,
     delayed: Delays,
     /// The start deadlines of the tasks that have become due.
@@ -105,17 +102,16 @@ pub(crate) struct Backlog {
     /// The total size of cached records above which `next_reads` evicts some, in bytes. For an
     /// evicted task, only the scheduling data is kept.
     budget: usize,
-    /// The number of tasks taken since the last promotion.
+    /// The number of tasks taken since the last promotion, up to [`PROMOTION_INTERVAL`]. A listed
+    /// task starts with this count, because its own is unknown.
     since_promotion: u32,
-    /// The time before which the lanes are not searched for a task to promote.
-    next_promotion: Option<Moment>,
     /// Whether a served lane may have an evicted task.
     may_refill: bool,
 }
 
 impl Backlog {
-    /// Creates an empty backlog. `since_promotion` is the initial value of the counter that
-    /// triggers promotions.
+    /// Creates an empty backlog. `since_promotion` is the number of assignments that are assumed
+    /// to have passed the tasks of a listing.
     ///
     /// Dispatchers pass a random value. If the counter started at 0, a short-lived dispatcher might
     /// stop before it promoted any task. With random values, many short-lived dispatchers together
@@ -133,8 +129,8 @@ impl Backlog {
             bytes_in_flight: 0,
             average_size: MAX_PAYLOAD,
             lanes: Lanes::default(),
-            turns: Turns::default(),
-            gate: Gate::default(),
+            ring: Ring::default(),
+            limit_keys: LimitKeys::default(),
             blocked: BlockedRecords::default(),
             delayed: Delays::default(),
             expiring: PackedMap::default(),
@@ -143,7 +139,6 @@ impl Backlog {
             window,
             budget,
             since_promotion,
-            next_promotion: None,
             may_refill: false,
         }
     }
@@ -248,37 +243,39 @@ impl Backlog {
         self.slots.get(task)?.metadata()
     }
 
+    fn metadata_mut(&mut self, task: CompactId) -> Option<&mut Metadata> {
+        self.slots.get_mut(task)?.metadata_mut()
+    }
+
     /// Removes the task from wherever it waits, so that it cannot be assigned.
     fn withdraw(&mut self, task: CompactId, metadata: &Metadata) {
         self.delayed.remove(task, metadata.queued);
-        self.gate.remove(task, metadata);
-        self.leave_lane(task, metadata);
-        let advances = self.turns.on_withdrawn(task, metadata);
-        self.advance(advances);
+        if metadata.pair.is_some() {
+            let lane = self.lanes.entry(&metadata.profile.lane);
+            self.leave_lane(lane, task, metadata);
+        }
     }
 
-    /// Removes a task from its lane, and returns its record if it was cached there.
-    fn leave_lane(&mut self, task: CompactId, metadata: &Metadata) -> Option<Ready> {
-        let lane = self.lanes.get_mut(&metadata.profile.lane)?;
-        lane.ages.remove((metadata.since, task));
-        lane.evicted.remove(metadata.rank(task));
-        let ready = lane.uncache(metadata.rank(task));
+    /// Removes a task from its lane, and returns its record if it was cached.
+    fn leave_lane(
+        &mut self,
+        lane: LaneIndex,
+        task: CompactId,
+        metadata: &Metadata,
+    ) -> Option<Ready> {
+        let place = self.ring.place(metadata.pair?);
+        let ready = self.lanes[lane].records.remove(task);
         self.bytes -= ready.as_ref().map_or(0, size);
-        if lane.first().is_none() {
-            self.lanes.remove(&metadata.profile.lane);
+        let id = self.limit_keys.queue_for(lane, metadata);
+        let was_last = self.lanes.change(lane, id, |queue, heads| {
+            queue.remove(Age { since: metadata.since, task }, place, heads);
+            queue.ages.is_empty()
+        });
+        if was_last && let Some(limit) = &metadata.profile.limit {
+            self.limit_keys.remove(&limit.key, id);
         }
+        self.ring.leave(place.pair, metadata);
         ready
-    }
-
-    /// Adds a task whose payload must be fetched to its lane.
-    fn enter_uncached(&mut self, task: CompactId, metadata: &Metadata) {
-        self.gate.insert(task, metadata);
-        let (lane, _) = self.lanes.entry(&metadata.profile.lane);
-        if !metadata.is_promoted {
-            lane.ages.add((metadata.since, task));
-        }
-        lane.evicted.add(metadata.rank(task));
-        self.may_refill = true;
     }
 
     fn watch_start_deadline(&mut self, task: CompactId, metadata: &Metadata) {
@@ -326,6 +323,9 @@ impl Backlog {
             {
                 metadata.expires = expires;
             }
+            if source == Source::Listing {
+                metadata.count_at_entry = self.since_promotion;
+            }
             *slot = Slot::Read(metadata);
         }
         let Some(metadata) = slot.metadata_mut() else { return };
@@ -346,15 +346,21 @@ impl Backlog {
     /// Adds a task that is due to its lane, with its record if that has been read.
     fn enter(&mut self, task: CompactId, ready: Option<Ready>) {
         let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut) else { return };
-        if metadata.profile.lane.is_fair && metadata.round == NO_ROUND {
-            let held = self.gate.first_round(task, metadata);
-            self.turns.enter(task, metadata, held);
+        let lane = self.lanes.entry(&metadata.profile.lane);
+        if metadata.pair.is_none() {
+            let place = self.ring.join(metadata);
+            let id = self.limit_keys.queue_for(lane, metadata);
+            metadata.pair = Some(place.pair);
+            self.lanes.change(lane, id, |queue, heads| {
+                metadata.count_at_entry = queue.count.at_entry(metadata.count_at_entry);
+                queue.insert(Age { since: metadata.since, task }, place, heads);
+            });
+            let metadata = metadata.clone();
+            self.watch_start_deadline(task, &metadata);
         }
-        let metadata = metadata.clone();
-        self.watch_start_deadline(task, &metadata);
         match ready.filter(|ready| ready.omitted == 0) {
-            Some(ready) => self.cache(task, &metadata, ready),
-            None => self.enter_uncached(task, &metadata),
+            Some(ready) => self.cache(lane, task, ready),
+            None => self.may_refill = true,
         }
     }
 
@@ -375,127 +381,36 @@ impl Backlog {
     /// Restores a task that was taken from the backlog but could not be assigned.
     pub(crate) fn put_back(&mut self, ready: Ready) {
         if let Some(task) = CompactId::of(&ready.task)
-            && let Some(metadata) = self.metadata(task).filter(|it| !it.has_expired).cloned()
+            && self.metadata(task).is_some_and(|metadata| !metadata.has_expired)
         {
-            self.cache(task, &metadata, ready);
+            self.enter(task, Some(ready));
         }
     }
 
-    /// Returns the lanes that a worker can run, each with the order of its first task.
-    pub(crate) fn fronts(&self) -> impl Iterator<Item = (Order, &LaneId)> {
-        self.lanes.served.iter().filter_map(|lane| self.front(lane))
+    /// Returns `true` if a worker can run a due task whose function is not held.
+    pub(crate) fn has_served_tasks(&self) -> bool {
+        !self.lanes.served.is_empty()
     }
 
-    fn front<'a>(&self, (id, lane): (&'a LaneId, &Lane)) -> Option<(Order, &'a LaneId)> {
-        Some((self.turns.order(id, &lane.groups, *lane.first()?), id))
+    /// Returns the lanes that have a task which a worker can run and no limit holds back.
+    pub(crate) fn open_lanes(&self) -> impl Iterator<Item = &LaneId> {
+        self.lanes.iter_served().filter(|lane| lane.is_open()).map(|lane| &lane.id)
     }
 
-    /// Returns the fronts of the lanes that one of these groups of workers can run, and of those of
-    /// isolated attempts.
-    pub(crate) fn fronts_of(&self, groups: &[usize]) -> impl Iterator<Item = (Order, &LaneId)> {
-        self.lanes.of_groups(groups).filter_map(|lane| self.front(lane))
+    /// Returns `true` if `id` is among the [open lanes](Backlog::open_lanes).
+    pub(crate) fn is_open(&self, id: &LaneId) -> bool {
+        self.lanes.served.get(id).is_some_and(|index| self.lanes[*index].is_open())
     }
 
-    /// Returns the lanes that a worker can run, in the order of their first tasks.
-    pub(crate) fn lanes_by_rank(&self) -> Vec<LaneId> {
-        let mut fronts: Vec<_> = self.fronts().collect();
-        fronts.sort_unstable();
-        fronts.into_iter().map(|(_, id)| Arc::clone(id)).collect()
-    }
-
-    /// Returns the positions of the ability lists that can run a lane, in ascending order.
-    pub(crate) fn groups(&self, id: &LaneId) -> &[usize] {
-        self.lanes.served.get(id).map_or(&[], |lane| &lane.groups)
-    }
-
-    /// Returns the order of the task at `position` in a lane among the tasks of all lanes.
-    pub(crate) fn order(&self, id: &LaneId, position: usize) -> Option<Order> {
-        Some(self.turns.order(id, self.groups(id), *self.rank(id, position)?))
-    }
-
-    /// Returns the rank of the task at `position` in a lane. After the first task, only the
-    /// candidates have a position.
-    pub(crate) fn rank(&self, id: &LaneId, position: usize) -> Option<&Rank> {
-        let lane = self.lanes.served.get(id)?;
-        match position {
-            0 => lane.first(),
-            _ => lane.leading().take(id.lookahead()).nth(position).map(|(rank, _)| rank),
-        }
-    }
-
-    /// Returns the task at `position` in a lane if it can be assigned next, and how long it has
-    /// been due since it last entered the queue. A new task can only be assigned from position 0.
-    ///
-    /// The time is `Duration::MAX` once half of the task's start deadline has passed, so that a
-    /// retry does not expire while it waits for a better worker. The same applies to a retry that
-    /// holds back another task of its limit key.
-    pub(crate) fn candidate(
-        &self,
-        id: &LaneId,
-        position: usize,
-        now: Instant,
-    ) -> Option<(&Ready, Duration)> {
-        let (rank, ready) =
-            self.lanes.served.get(id)?.leading().take(id.lookahead()).nth(position)?;
-        let (metadata, now) = (self.metadata(rank.task)?, Moment::from(now));
-        let waited = now.since(metadata.queued);
-        let is_urgent = metadata.expires.since(now) <= waited || self.holds_back_key(metadata);
-        Some((ready, if is_urgent { Duration::MAX } else { waited }))
-    }
-
-    /// Takes a task from a lane, skipping up to `skip` tasks.
-    ///
-    /// Only the cached tasks at the front of the lane are eligible. New tasks must also have the
-    /// same priority as the first task. If there are too few eligible tasks to skip, this method
-    /// takes the last of them. The backlog keeps tracking the task until `remove` is called.
-    pub(crate) fn take(&mut self, id: &LaneId, skip: usize) -> Option<Ready> {
-        let lane = &*self.lanes.get_mut(id)?;
-        let class = lane.first()?.class;
-        let eligible = lane.leading().take_while(|(rank, _)| id.is_retry() || rank.class == class);
-        let rank = *eligible.take(skip.saturating_add(1)).last()?.0;
-        let stored = self.slots.get_mut(rank.task)?.metadata_mut()?;
-        let metadata = stored.clone();
-        if id.is_fair {
-            (stored.round, stored.earliest_round) = (PAST_ROUND, NO_ROUND);
-        }
-        let advances = self.turns.on_taken(rank.task, &metadata, &lane.groups);
-        let ready = self.leave_lane(rank.task, &metadata);
-        self.gate.remove(rank.task, &metadata);
-        self.advance(advances);
-        self.since_promotion += 1;
-        ready
-    }
-
-    /// Promotes the longest-waiting task to the front of its lane. Call this method before each
-    /// assignment. It only has an effect if a promotion is due and the task has waited long enough.
-    ///
-    /// This method skips any lane that already has a promoted task. Note that a promoted task still
-    /// needs a free worker, and can keep waiting. Returns the lane of the promoted task.
-    pub(crate) fn promote(&mut self, now: Instant) -> Option<LaneId> {
-        let now = Moment::from(now);
-        if self.since_promotion < PROMOTION_INTERVAL || self.next_promotion > Some(now) {
-            return None;
-        }
-        self.next_promotion = Some(now.plus(PROMOTION_SEARCH_DELAY));
-        let lanes = self.lanes.served.iter_mut().filter(|(_, lane)| !lane.has_promoted());
-        let waiting = lanes.filter_map(|(id, lane)| Some((lane.ages.first_key()?.0, id, lane)));
-        let (since, id, lane) = waiting.min_by_key(|(since, ..)| *since)?;
-        if now.since(since) < MIN_WAIT_FOR_PROMOTION {
-            return None;
-        }
-        let ((_, task), ()) = lane.ages.pop_first()?;
-        let metadata = self.slots.get_mut(task)?.metadata_mut()?;
-        lane.change_rank(metadata.rank(task), Rank::promoted(task));
-        metadata.is_promoted = true;
-        (self.since_promotion, self.next_promotion) = (0, None);
-        Some(Arc::clone(id))
+    /// Returns the group of the workers that have these abilities, if they are served.
+    pub(crate) fn group_of(&self, abilities: &[String]) -> Option<usize> {
+        self.lanes.abilities.iter().position(|served| served == abilities)
     }
 
     /// Continues the start deadlines of an earlier backlog, and its count towards a promotion.
     /// Otherwise, a master that often reconnects would never promote a task.
     pub(crate) fn resume(&mut self, before: &Backlog) {
-        let is_pending = before.lanes.served.values().any(|lane| lane.has_promoted());
-        self.since_promotion = if is_pending { PROMOTION_INTERVAL } else { before.since_promotion };
+        self.since_promotion = before.since_promotion;
         self.earlier_deadlines.clone_from(&before.earlier_deadlines);
         for (expires, task) in before.expiring.keys() {
             let Some(metadata) = before.metadata(task) else { continue };
@@ -515,35 +430,17 @@ impl Backlog {
         self.resume(&before);
     }
 
-    /// Returns the promoted task of a lane to its normal position and resets its waiting time. This
-    /// is used when the task is declined.
-    ///
-    /// Returns `false` if the lane has no promoted task.
-    pub(crate) fn demote(&mut self, id: &LaneId, now: Instant) -> bool {
-        let Some(lane) = self.lanes.get_mut(id).filter(|lane| lane.has_promoted()) else {
-            return false;
-        };
-        let Some(task) = lane.cached.keys().next().map(|rank| rank.task) else { return false };
-        let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut) else {
-            return false;
-        };
-        lane.change_rank(metadata.rank(task), metadata.rank_by_priority(task));
-        lane.ages.remove((metadata.since, task));
-        lane.ages.add((now.into(), task));
-        self.gate.restart_wait(task, metadata, now.into());
-        (metadata.since, metadata.is_promoted) = (now.into(), false);
-        true
-    }
-
-    /// Delays a task that was taken from the backlog, so that it is not assigned before `until`.
+    /// Delays a task, so that it is not assigned before `until`.
     pub(crate) fn postpone(&mut self, task: &TaskId, until: Instant) {
         if let Some(task) = CompactId::of(task)
             && let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut)
             && !metadata.has_expired
         {
-            self.delayed.remove(task, metadata.queued);
-            metadata.queued = until.into();
-            self.delayed.insert(task, metadata.queued, None, metadata.queued);
+            let before = metadata.leave();
+            let until = Moment::from(until);
+            metadata.queued = until;
+            self.withdraw(task, &before);
+            self.delayed.insert(task, until, None, until);
         }
     }
 
@@ -579,8 +476,7 @@ impl Backlog {
     /// Returns the number of due tasks that the backlog knows about, in the lanes that `is_wanted`
     /// selects.
     pub(crate) fn count(&self, is_wanted: impl Fn(&LaneId) -> bool) -> usize {
-        let lanes = self.lanes.served.iter().filter(|(id, _)| is_wanted(id));
-        lanes.map(|(_, lane)| lane.cached.len() + lane.evicted.len()).sum()
+        self.lanes.iter_served().filter(|lane| is_wanted(&lane.id)).map(|lane| lane.len).sum()
     }
 
     /// Moves the tasks that have become due into their lanes, and returns the tasks that have
@@ -603,7 +499,7 @@ impl Backlog {
             let generation = slot.generation();
             let Some(metadata) = slot.metadata_mut() else { continue };
             (metadata.expires, metadata.has_expired) = (now.plus(EXPIRY_RETRY_DELAY), true);
-            let metadata = metadata.clone();
+            let metadata = metadata.leave();
             self.watch_start_deadline(task, &metadata);
             self.withdraw(task, &metadata);
             expired.push(Expired { task: task.expand(), generation, version: metadata.version });

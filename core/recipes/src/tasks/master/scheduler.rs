@@ -24,7 +24,7 @@ pub(crate) use self::scan::{FoundAssignment, Scan};
 use crate::tasks::layout::QueueNode;
 use crate::tasks::master::assignment_request::AssignmentRequests;
 use crate::tasks::master::backlog::unknown::UnknownFunctions;
-use crate::tasks::master::backlog::{Backlog, ReadMarks, Ready};
+use crate::tasks::master::backlog::{Backlog, ReadMarks, Ready, Selection};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::functions::FunctionControls;
 use crate::tasks::master::graph::Graph;
@@ -53,6 +53,8 @@ pub(crate) struct Scheduler {
     /// The current time, as last set by the leader loop.
     now: Instant,
     pub(crate) backlog: Backlog,
+    /// The state of the latest pass, whose buffers the next one reuses.
+    selection: Option<Box<Selection>>,
     pub(crate) graph: Graph,
     workers: Workers,
     functions: FunctionControls,
@@ -114,6 +116,7 @@ impl Scheduler {
         Scheduler {
             now,
             backlog: Backlog::new(FETCH_WINDOW, READY_BYTES, 0),
+            selection: None,
             graph: Graph::default(),
             workers: Workers::default(),
             functions: FunctionControls::default(),
@@ -425,6 +428,7 @@ impl Scheduler {
 
     fn worker_left(&mut self, worker: String, out: &mut Vec<Action>) {
         let Some(state) = self.workers.states.remove(&worker) else { return };
+        self.workers.has_shared_prefetch = false;
         self.has_service_changed = true;
         if self.workers.states.is_empty() {
             self.ranking = None;
@@ -471,6 +475,7 @@ impl Scheduler {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
         state.reads = state.reads.saturating_sub(1);
         let Some(head) = head else { return };
+        self.workers.has_shared_prefetch = false;
         self.limiter.set_lingering(worker, &head.lingering);
         let before = state.head.as_ref().map(|before| &before.abilities);
         self.has_service_changed |= before != Some(&head.abilities);

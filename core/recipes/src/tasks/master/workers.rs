@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::time::Instant;
 
-use crate::tasks::master::backlog::{AbilitySets, LaneId, Ready};
+use crate::tasks::master::backlog::{AbilitySets, Candidate, LaneId, Ready};
 use crate::tasks::master::strategy::{Strategy, WaitingTask, WorkerLoad};
 use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
 use crate::tasks::model::offers::{Downloads, MAX_PREFETCHED_PAYLOAD};
@@ -186,6 +186,8 @@ pub(crate) struct Workers {
     /// Whether the current planning pass has found a task that is too large to prefetch and has no
     /// slot. Later tasks are then not prefetched, because they would keep every slot taken.
     pub(crate) awaits_slot: bool,
+    /// Whether the prefetched tasks have been divided since the registrations last changed.
+    pub(super) has_shared_prefetch: bool,
 }
 
 impl Workers {
@@ -202,8 +204,17 @@ impl Workers {
         self.states.get(worker).is_some_and(WorkerState::has_room)
     }
 
+    pub(crate) fn retain_reservations(&mut self, is_needed: impl Fn(&LaneId) -> bool) {
+        if !self.reservations.is_empty() {
+            self.reservations.retain(|lane, _| is_needed(lane));
+        }
+    }
+
     /// Divides [`MAX_PREFETCHED`] in proportion to what the workers ask for, if that is more.
     pub(crate) fn share_prefetch(&mut self) {
+        if std::mem::replace(&mut self.has_shared_prefetch, true) {
+            return;
+        }
         let wanted = |state: &WorkerState| {
             let head = state.head.as_ref().filter(|head| head.capacity > 0);
             head.map_or(0, |head| u64::from(head.prefetch))
@@ -226,17 +237,19 @@ impl Workers {
         distinct.into_iter().collect()
     }
 
-    /// Returns the workers that may receive `ready`, a task of `lane` that has been due for
-    /// `waited`, and that the workers in `groups` can run. For an isolated attempt, this also
+    /// Returns the workers that may receive `ready`, the record of a candidate that has been due
+    /// for `waited`, and that the workers in `groups` can run. For an isolated attempt, this also
     /// reserves a worker.
     pub(crate) fn eligible(
         &mut self,
-        (lane, groups): (&LaneId, &[usize]),
+        candidate: &Candidate,
+        groups: &[usize],
         ready: &Ready,
         waited: Duration,
         now: Instant,
     ) -> Eligible<'_> {
-        let Workers { states, reservations, awaits_slot } = self;
+        let Workers { states, reservations, awaits_slot, .. } = self;
+        let lane = &candidate.lane;
         let capable = states.iter().filter(|(_, state)| state.is_capable(lane, groups));
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
         // A task that avoids no worker only needs to know whether a full one is healthy.
@@ -256,9 +269,12 @@ impl Workers {
         if lane.is_isolated() {
             isolate(&mut pool, reservations, lane, now);
         } else {
+            let is_next_for_all = candidate.groups.len() == groups.len();
             pool.retain(|(_, (id, state))| {
                 let is_safe = state.isolates() || state.suspects.admits(lane.kind, now);
-                state.has_room() && is_safe && !is_reserved(reservations, id)
+                let is_next =
+                    is_next_for_all || candidate.groups.binary_search(&state.group).is_ok();
+                state.has_room() && is_next && is_safe && !is_reserved(reservations, id)
             });
         }
         pool.retain(|(_, (_, state))| state.downloads.admits(ready.payload.len()));

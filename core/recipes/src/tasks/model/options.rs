@@ -234,7 +234,7 @@ impl TaskOptions {
     }
 
     /// Sets a key, such as a customer. Within a priority, the keys that have waiting tasks take
-    /// turns, and the tasks without one count as one key.
+    /// turns, and each function's tasks without one count as one key.
     pub fn fairness_key(self, key: impl Into<String>) -> TaskOptions {
         TaskOptions { fairness_key: key.into(), ..self }
     }

@@ -808,7 +808,7 @@ public class SubmitOptions internal constructor() {
 
     /**
      * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting
-     * tasks take turns. The tasks without one count as one key.
+     * tasks take turns. Each name's keyless tasks share a turn.
      */
     public var fairnessKey: String = ""
 

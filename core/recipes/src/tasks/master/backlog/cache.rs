@@ -2,40 +2,78 @@
 //!
 //! A lane can use the whole budget while the others do not need it. Once the budget is exceeded,
 //! each lane is cut back to an equal share. A lane may always read ahead by half of its share, so a
-//! lane whose workers are busy cannot keep the other lanes out of the cache.
+//! lane whose workers are busy cannot keep the other lanes out of the cache. Within a lane, the
+//! tasks that start next are never evicted, so a blocked limit key cannot delay the other keys.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use super::{Backlog, Metadata, Ready};
+use rustc_hash::FxHashSet;
+
+use super::lanes::LaneIndex;
+use super::ready::HEADER_BYTES;
+use super::{Backlog, Metadata, Ready, size};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
 
-impl Backlog {
-    /// Adds a task whose record has been read to its lane.
-    pub(super) fn cache(&mut self, task: CompactId, metadata: &Metadata, ready: Ready) {
-        if self.gate.is_held(task, metadata) {
-            return self.gate.cache(task, ready, self.budget);
-        }
-        self.gate.insert(task, metadata);
-        let (lane, is_served) = self.lanes.entry(&metadata.profile.lane);
-        if !metadata.is_promoted {
-            lane.ages.add((metadata.since, task));
-        }
-        let rank = metadata.rank(task);
-        // A record that comes after evicted ones would take the room that is needed to read them.
-        if lane.evicted.remove(rank).is_none()
-            && !lane.cached.contains_key(&rank)
-            && lane.evicted.first_key().is_some_and(|first| first < rank)
+/// The maximum number of tasks by which a lane reads ahead.
+const READ_AHEAD: usize = 2_048;
+/// The number of tasks that are checked when one has come up earlier than predicted.
+const SHORT_READ_AHEAD: usize = 128;
+
+/// The cached records of one lane.
+#[derive(Debug, Default)]
+pub(super) struct Records {
+    cached: BTreeMap<CompactId, Ready>,
+    /// The total size of the records, in bytes.
+    pub(super) bytes: usize,
+    /// The number of changes to the lane after which it reads ahead again. Predicting the order
+    /// after each change would cost too much.
+    changes_until_refill: usize,
+}
+
+impl Records {
+    pub(super) fn get(&self, task: CompactId) -> Option<&Ready> {
+        self.cached.get(&task)
+    }
+
+    pub(super) fn remove(&mut self, task: CompactId) -> Option<Ready> {
+        self.cached.remove(&task).inspect(|ready| self.bytes -= size(ready))
+    }
+
+    pub(super) fn on_order_changed(&mut self) {
+        self.changes_until_refill = self.changes_until_refill.saturating_sub(1);
+    }
+
+    /// Evicts the newest records that are not `needed`, until at most `max_bytes` remain.
+    fn evict_beyond(&mut self, max_bytes: usize, needed: &FxHashSet<CompactId>) {
+        let mut kept = Vec::new();
+        while self.bytes > max_bytes
+            && let Some((task, ready)) = self.cached.pop_last()
         {
-            return lane.evicted.add(rank);
+            if needed.contains(&task) {
+                kept.push((task, ready));
+            } else {
+                self.bytes -= size(&ready);
+            }
         }
-        self.bytes -= lane.bytes;
-        lane.cache(rank, ready);
-        if !is_served {
-            // Tasks that no worker can run must leave room for the others.
-            lane.evict_beyond((self.budget / 4).saturating_sub(self.bytes), 0);
+        self.cached.extend(kept);
+        self.changes_until_refill = self.changes_until_refill.min(needed.len() / 4);
+    }
+}
+
+impl Backlog {
+    /// Caches the record of a task that is in the lane at `index`.
+    pub(super) fn cache(&mut self, index: LaneIndex, task: CompactId, ready: Ready) {
+        let lane = &mut self.lanes[index];
+        let added = size(&ready);
+        // Tasks that no worker can run must leave room for the others.
+        if lane.groups.is_empty() && self.bytes + added > self.budget / 4 {
+            return;
         }
-        self.bytes += lane.bytes;
+        let replaced = lane.records.cached.insert(task, ready).as_ref().map_or(0, size);
+        lane.records.bytes = lane.records.bytes + added - replaced;
+        self.bytes = self.bytes + added - replaced;
     }
 
     /// Returns the tasks to read next, with their generations, and marks them as in flight.
@@ -46,61 +84,102 @@ impl Backlog {
     pub(crate) fn next_reads(&mut self, max_bytes: usize) -> Vec<(TaskId, u64)> {
         let share = self.budget / self.lanes.served.len().max(1);
         if self.bytes > self.budget {
-            self.may_refill = true;
-            for lane in self.lanes.served.values_mut() {
-                self.bytes -= lane.evict_beyond(share, 1);
+            self.evict(share);
+        }
+        let mut wanted = Vec::new();
+        if self.may_refill {
+            let incomplete = self.lanes.find_served(|lane| lane.records.cached.len() < lane.len);
+            self.may_refill = !incomplete.is_empty();
+            for index in incomplete {
+                self.refill(index, share, &mut wanted);
             }
         }
-        let mut wanted = self.refill_lanes(share / 2);
         while self.reading.len() < self.window
             && self.bytes_in_flight + self.average_size.min(max_bytes).max(1) <= max_bytes
         {
             let Some(task) = self.pop_unread() else { break };
-            let Some(slot) = self.slots.get(task) else { continue };
-            let key = (task, slot.generation());
-            self.bytes_in_flight += self.average_size;
-            self.reading.insert(key, self.average_size);
-            wanted.push(key);
-        }
-        wanted.into_iter().map(|(task, generation)| (task.expand(), generation)).collect()
-    }
-
-    /// Marks the next evicted tasks of each lane as in flight, and returns them. Even if the cache
-    /// is full, each lane receives its first task and up to `read_ahead` bytes.
-    fn refill_lanes(&mut self, read_ahead: usize) -> Vec<(CompactId, u64)> {
-        let mut wanted = Vec::new();
-        self.may_refill =
-            self.may_refill && self.lanes.served.values().any(|it| !it.evicted.is_empty());
-        if !self.may_refill {
-            return wanted;
-        }
-        for lane in self.lanes.served.values() {
-            let first_cached = lane.cached.first_key_value().map(|(rank, _)| *rank);
-            let mut lane_reads = 0;
-            for (at, rank) in lane.evicted.keys().enumerate() {
-                if self.reading.len() >= self.window {
-                    return wanted;
-                }
-                let Some(slot) = self.slots.get(rank.task) else { continue };
-                let size = slot.metadata().map_or(self.average_size, Metadata::size);
-                lane_reads += size;
-                // If this task comes before every cached record, none of them can be assigned yet.
-                // They then do not count toward `read_ahead`.
-                let is_needed = match first_cached.is_none_or(|first| rank < first) {
-                    true => at == 0 || lane_reads <= read_ahead,
-                    false => lane.bytes + lane_reads <= read_ahead,
-                };
-                if !is_needed && self.bytes + self.bytes_in_flight + size > self.budget / 2 {
-                    break;
-                }
-                let key = (rank.task, slot.generation());
-                if let Entry::Vacant(entry) = self.reading.entry(key) {
-                    self.bytes_in_flight += size;
-                    entry.insert(size);
-                    wanted.push(key);
-                }
-            }
+            self.begin_read(task, &mut wanted);
         }
         wanted
+    }
+
+    /// Marks a task as in flight and adds it to `wanted`, unless it is being read already.
+    fn begin_read(&mut self, task: CompactId, wanted: &mut Vec<(TaskId, u64)>) -> bool {
+        let Some(slot) = self.slots.get(task) else { return false };
+        let Entry::Vacant(entry) = self.reading.entry((task, slot.generation())) else {
+            return false;
+        };
+        let size = slot.metadata().map_or(self.average_size, Metadata::size);
+        self.bytes_in_flight += *entry.insert(size);
+        wanted.push((task.expand(), slot.generation()));
+        true
+    }
+
+    /// Cuts the lanes back to a little less than `share` bytes, so that this is rarely necessary.
+    fn evict(&mut self, share: usize) {
+        for index in self.lanes.find_served(|lane| lane.records.bytes > share) {
+            let mut needed = FxHashSet::from_iter(self.upcoming(index, READ_AHEAD, share / 2));
+            let lane = &mut self.lanes[index];
+            needed.extend(lane.age().map(|age| age.task));
+            self.bytes -= lane.records.bytes;
+            lane.records.evict_beyond(share - share / 8, &needed);
+            self.bytes += lane.records.bytes;
+            self.may_refill = true;
+        }
+    }
+
+    /// Returns a lane's first task, and the following ones within `max_len` and `max_bytes`.
+    fn upcoming(&mut self, index: LaneIndex, max_len: usize, max_bytes: usize) -> Vec<CompactId> {
+        let max_len = (max_bytes / HEADER_BYTES).clamp(1, max_len);
+        let mut tasks = Vec::new();
+        let mut bytes = 0;
+        for rank in self.lanes[index].upcoming(max_len, &self.ring) {
+            bytes += self.metadata(rank.task).map_or(0, Metadata::size);
+            if bytes > max_bytes && !tasks.is_empty() {
+                break;
+            }
+            tasks.push(rank.task);
+        }
+        tasks
+    }
+
+    /// Starts to read the missing records that a lane needs next. Even if the cache is full, these
+    /// include its first task and its longest-waiting one.
+    fn refill(&mut self, index: LaneIndex, share: usize, wanted: &mut Vec<(TaskId, u64)>) {
+        let lane = &mut self.lanes[index];
+        let Some(age) = lane.age() else { return };
+        let Some(first) = lane.first(&self.ring).first().map(|rank| rank.task) else { return };
+        let is_due = lane.records.changes_until_refill == 0;
+        let is_surprise = self.read_if_missing(index, first, wanted);
+        self.read_if_missing(index, age.task, wanted);
+        if !(is_due || is_surprise) || self.reading.len() >= self.window {
+            return;
+        }
+        let used_elsewhere = self.bytes + self.bytes_in_flight - self.lanes[index].records.bytes;
+        let is_spacious = self.bytes < self.budget / 2;
+        let spare = if is_spacious { (self.budget / 2).saturating_sub(used_elsewhere) } else { 0 };
+        let max_len = if is_due { READ_AHEAD } else { SHORT_READ_AHEAD };
+        let upcoming = self.upcoming(index, max_len, spare.max(share / 2));
+        let mut covered = 0;
+        while covered < upcoming.len() && self.reading.len() < self.window {
+            self.read_if_missing(index, upcoming[covered], wanted);
+            covered += 1;
+        }
+        if is_due {
+            // A task that joins the candidates at the front of the lane must be read at once.
+            let lane = &mut self.lanes[index];
+            lane.records.changes_until_refill = 1 + covered.saturating_sub(lane.id.lookahead()) / 2;
+        }
+    }
+
+    fn read_if_missing(
+        &mut self,
+        index: LaneIndex,
+        task: CompactId,
+        wanted: &mut Vec<(TaskId, u64)>,
+    ) -> bool {
+        self.reading.len() < self.window
+            && self.lanes[index].records.get(task).is_none()
+            && self.begin_read(task, wanted)
     }
 }

@@ -3,49 +3,18 @@
 //! Lanes that no worker can run, and those of paused functions, are stored separately, so they add
 //! nothing to the cost of choosing the next task.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
+use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
 use rustc_hash::FxBuildHasher;
 
-use super::turns::Round;
-use super::{Ready, size};
-use crate::base::packed_map::PackedMap;
+use super::Ready;
+use super::lane::Lane;
+use super::queue::{Heads, Queue, QueueId};
 use crate::tasks::model::isolation::TaskKind;
-use crate::tasks::record::compact::{CompactId, Moment};
 use crate::tasks::record::needs::Needs;
-
-/// The sort key of a due task. The task with the smallest rank is assigned first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rank {
-    pub(super) class: Class,
-    pub(super) task: CompactId,
-}
-
-impl Rank {
-    pub(super) fn promoted(task: CompactId) -> Rank {
-        Rank { class: Class::Promoted, task }
-    }
-}
-
-/// The primary sort key of a task. Tasks of the same class are ordered by age.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Class {
-    /// The task was moved to the front to prevent starvation. No task is promoted while its lane
-    /// has a promoted task.
-    Promoted,
-    /// The priority, and the round in which the task's fairness key has its turn.
-    Priority(Reverse<i32>, Round),
-}
-
-impl Class {
-    /// Returns the priority and the round, unless the task is promoted.
-    pub(super) fn parts(self) -> Option<(Reverse<i32>, Round)> {
-        if let Class::Priority(priority, round) = self { Some((priority, round)) } else { None }
-    }
-}
 
 /// The maximum number of tasks at the front of a lane of retries that are considered for a free
 /// worker. Each retry avoids different workers, so one that waits must not block the next.
@@ -107,71 +76,8 @@ impl LaneKey {
 
 pub(crate) type LaneId = Arc<LaneKey>;
 
-/// The due tasks that have the same [`LaneKey`].
-#[derive(Debug, Default)]
-pub(super) struct Lane {
-    /// The tasks whose payload is cached.
-    pub(super) cached: BTreeMap<Rank, Ready>,
-    /// The total size of the records in `cached`, in bytes.
-    pub(super) bytes: usize,
-    /// The tasks whose payload must be fetched again.
-    pub(super) evicted: PackedMap<Rank>,
-    /// The lane's tasks, ordered by the time at which they started waiting. A promoted task is not
-    /// included.
-    pub(super) ages: PackedMap<(Moment, CompactId)>,
-    /// The positions of the ability lists that can run the lane, while it is served.
-    pub(super) groups: Vec<usize>,
-}
-
-impl Lane {
-    pub(super) fn first(&self) -> Option<&Rank> {
-        match (self.cached.first_key_value(), self.evicted.first().map(|(rank, ())| rank)) {
-            (Some((cached, _)), Some(evicted)) => Some(cached.min(evicted)),
-            (cached, evicted) => cached.map(|(rank, _)| rank).or(evicted),
-        }
-    }
-
-    /// Returns the cached tasks that precede every evicted one.
-    pub(super) fn leading(&self) -> impl Iterator<Item = (&Rank, &Ready)> {
-        let evicted = self.evicted.first_key();
-        self.cached.iter().take_while(move |(rank, _)| evicted.is_none_or(|first| **rank < first))
-    }
-
-    pub(super) fn cache(&mut self, rank: Rank, ready: Ready) {
-        self.bytes += size(&ready);
-        self.bytes -= self.cached.insert(rank, ready).as_ref().map_or(0, size);
-    }
-
-    pub(super) fn uncache(&mut self, rank: Rank) -> Option<Ready> {
-        self.cached.remove(&rank).inspect(|ready| self.bytes -= size(ready))
-    }
-
-    /// Evicts the last records until at most `max_bytes` or `min_records` remain. Returns the
-    /// number of bytes freed.
-    pub(super) fn evict_beyond(&mut self, max_bytes: usize, min_records: usize) -> usize {
-        let before = self.bytes;
-        while self.bytes > max_bytes
-            && self.cached.len() > min_records
-            && let Some((rank, ready)) = self.cached.pop_last()
-        {
-            self.bytes -= size(&ready);
-            self.evicted.add(rank);
-        }
-        before - self.bytes
-    }
-
-    pub(super) fn change_rank(&mut self, before: Rank, rank: Rank) {
-        if let Some(ready) = self.cached.remove(&before) {
-            self.cached.insert(rank, ready);
-        } else if self.evicted.remove(before).is_some() {
-            self.evicted.add(rank);
-        }
-    }
-
-    pub(super) fn has_promoted(&self) -> bool {
-        self.first().is_some_and(|rank| rank.class == Class::Promoted)
-    }
-}
+/// The position of a lane in [`Lanes`]. It is reused once the lane is empty.
+pub(super) type LaneIndex = usize;
 
 /// The distinct ability lists of a set of workers.
 pub(crate) type AbilitySets = BTreeSet<Vec<String>>;
@@ -179,13 +85,15 @@ pub(crate) type AbilitySets = BTreeSet<Vec<String>>;
 /// All non-empty lanes.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
+    all: Vec<Option<Box<Lane>>>,
+    vacant: Vec<LaneIndex>,
     /// The lanes that at least one worker can run, unless their function is held.
-    pub(super) served: BTreeMap<LaneId, Lane>,
-    pub(super) unserved: BTreeMap<LaneId, Lane>,
+    pub(super) served: BTreeMap<LaneId, LaneIndex>,
+    pub(super) unserved: BTreeMap<LaneId, LaneIndex>,
     pub(super) abilities: AbilitySets,
-    /// The served lanes of each ability list, except those of isolated attempts.
-    by_group: Vec<BTreeSet<LaneId>>,
-    isolated: BTreeSet<LaneId>,
+    /// The open lanes of each ability list, except those of isolated attempts.
+    by_group: Vec<BTreeSet<LaneIndex>>,
+    isolated: BTreeSet<LaneIndex>,
     /// The functions whose tasks must not be assigned.
     held: BTreeSet<String>,
 }
@@ -198,52 +106,99 @@ fn is_runnable<'a>(lane: &LaneId, abilities: impl IntoIterator<Item = &'a Vec<St
     abilities.into_iter().any(|abilities| lane.accepts(abilities))
 }
 
+impl Index<LaneIndex> for Lanes {
+    type Output = Lane;
+
+    fn index(&self, index: LaneIndex) -> &Lane {
+        self.get(index).expect("a lane exists while it has tasks")
+    }
+}
+
+impl IndexMut<LaneIndex> for Lanes {
+    fn index_mut(&mut self, index: LaneIndex) -> &mut Lane {
+        self.get_mut(index).expect("a lane exists while it has tasks")
+    }
+}
+
 impl Lanes {
-    pub(super) fn get_mut(&mut self, id: &LaneId) -> Option<&mut Lane> {
-        self.served.get_mut(id).or_else(|| self.unserved.get_mut(id))
+    pub(super) fn get(&self, index: LaneIndex) -> Option<&Lane> {
+        self.all[index].as_deref()
     }
 
-    /// Returns a lane and whether it is served. The lane is created if it does not exist.
-    pub(super) fn entry(&mut self, id: &LaneId) -> (&mut Lane, bool) {
-        if !self.served.contains_key(id) && !self.unserved.contains_key(id) {
-            let is_held = self.held.contains(id.needs.function());
-            let groups = if is_held { Vec::new() } else { groups_of(id, &self.abilities) };
-            self.index(id, &groups, |lanes| lanes.insert(Arc::clone(id)));
-            let lanes = if groups.is_empty() { &mut self.unserved } else { &mut self.served };
-            lanes.insert(Arc::clone(id), Lane { groups, ..Lane::default() });
-        }
-        match self.served.get_mut(id) {
-            Some(lane) => (lane, true),
-            None => (self.unserved.entry(Arc::clone(id)).or_default(), false),
-        }
+    pub(super) fn get_mut(&mut self, index: LaneIndex) -> Option<&mut Lane> {
+        self.all[index].as_deref_mut()
     }
 
-    /// Applies `change` to each index that a lane with these `groups` belongs in.
-    fn index(
+    /// Returns the index of a lane, which is created if it does not exist.
+    pub(super) fn entry(&mut self, id: &LaneId) -> LaneIndex {
+        if let Some(index) = self.served.get(id).or_else(|| self.unserved.get(id)) {
+            return *index;
+        }
+        let index = self.vacant.pop().unwrap_or_else(|| {
+            self.all.push(None);
+            self.all.len() - 1
+        });
+        let is_held = self.held.contains(id.needs.function());
+        let groups = if is_held { Vec::new() } else { groups_of(id, &self.abilities) };
+        let lanes = if groups.is_empty() { &mut self.unserved } else { &mut self.served };
+        lanes.insert(Arc::clone(id), index);
+        self.all[index] = Some(Box::new(Lane::new(Arc::clone(id), groups)));
+        index
+    }
+
+    /// Changes a queue of a lane, and removes the lane if it is then empty.
+    pub(super) fn change<T>(
         &mut self,
-        id: &LaneId,
-        groups: &[usize],
-        change: impl Fn(&mut BTreeSet<LaneId>) -> bool,
-    ) {
+        index: LaneIndex,
+        queue: QueueId,
+        change: impl FnOnce(&mut Queue, &mut Heads) -> T,
+    ) -> T {
+        let lane = &mut self[index];
+        let was_open = lane.is_open();
+        let result = lane.change(queue, change);
+        if lane.is_open() != was_open {
+            self.update_groups(index);
+        }
+        if let Some(lane) = self.all[index].take_if(|lane| lane.len == 0) {
+            self.served.remove(&lane.id);
+            self.unserved.remove(&lane.id);
+            self.vacant.push(index);
+        }
+        result
+    }
+
+    /// Lists a lane under its groups if it is open, and removes it from them otherwise.
+    fn update_groups(&mut self, index: LaneIndex) {
+        let Some(lane) = &self.all[index] else { return };
+        for group in &lane.groups {
+            let lanes =
+                if lane.id.is_isolated() { &mut self.isolated } else { &mut self.by_group[*group] };
+            if lane.is_open() {
+                lanes.insert(index);
+            } else {
+                lanes.remove(&index);
+            }
+        }
+    }
+
+    /// Sets `lanes` to the open lanes that one of `groups` can run and those of isolated attempts,
+    /// in ascending order.
+    pub(super) fn list_open(&self, groups: &[usize], lanes: &mut Vec<LaneIndex>) {
+        lanes.clear();
+        lanes.extend(&self.isolated);
         for group in groups {
-            change(if id.is_isolated() { &mut self.isolated } else { &mut self.by_group[*group] });
+            lanes.extend(&self.by_group[*group]);
         }
+        lanes.sort_unstable();
+        lanes.dedup();
     }
 
-    /// Returns the lanes that one of `groups` can run, and those of isolated attempts.
-    pub(super) fn of_groups(&self, groups: &[usize]) -> impl Iterator<Item = (&LaneId, &Lane)> {
-        let ids = groups.iter().flat_map(|group| &self.by_group[*group]).chain(&self.isolated);
-        let mut ids: Vec<_> = ids.collect();
-        ids.sort_unstable();
-        ids.dedup();
-        ids.into_iter().filter_map(|id| self.served.get_key_value(id))
+    pub(super) fn iter_served(&self) -> impl Iterator<Item = &Lane> {
+        self.served.values().map(|index| &self[*index])
     }
 
-    pub(super) fn remove(&mut self, id: &LaneId) {
-        if let Some(lane) = self.served.remove(id) {
-            self.index(id, &lane.groups, |lanes| lanes.remove(id));
-        }
-        self.unserved.remove(id);
+    pub(super) fn find_served(&self, is_wanted: impl Fn(&Lane) -> bool) -> Vec<LaneIndex> {
+        self.served.values().copied().filter(|index| is_wanted(&self[*index])).collect()
     }
 
     /// Sets the abilities of the workers and the functions that are held. Evicts the payloads of
@@ -256,28 +211,27 @@ impl Lanes {
         let held_before = std::mem::replace(&mut self.held, held.clone());
         let added: Vec<_> = abilities.difference(&before).collect();
         let removed: Vec<_> = before.difference(abilities).collect();
-        let leaves = |id: &LaneId, _: &mut Lane| {
+        let leaves = |id: &LaneId, _: &mut LaneIndex| {
             held.contains(id.needs.function())
                 || (is_runnable(id, removed.iter().copied()) && !is_runnable(id, abilities))
         };
         let mut freed = 0;
-        for (id, mut lane) in self.served.extract_if(.., leaves) {
-            freed += lane.evict_beyond(0, 0);
-            self.unserved.insert(id, lane);
+        for (id, index) in Vec::from_iter(self.served.extract_if(.., leaves)) {
+            freed += std::mem::take(&mut self[index].records).bytes;
+            self[index].groups.clear();
+            self.unserved.insert(id, index);
         }
-        let enters = |id: &LaneId, _: &mut Lane| match id.needs.function() {
+        let enters = |id: &LaneId, _: &mut LaneIndex| match id.needs.function() {
             name if held.contains(name) => false,
             name if held_before.contains(name) => is_runnable(id, abilities),
             _ => is_runnable(id, added.iter().copied()),
         };
         self.served.extend(self.unserved.extract_if(.., enters));
         (self.by_group, self.isolated) = (vec![BTreeSet::new(); abilities.len()], BTreeSet::new());
-        let mut served = std::mem::take(&mut self.served);
-        for (id, lane) in &mut served {
-            lane.groups = groups_of(id, abilities);
-            self.index(id, &lane.groups, |lanes| lanes.insert(Arc::clone(id)));
+        for index in self.find_served(|_| true) {
+            self[index].groups = groups_of(&self[index].id, abilities);
+            self.update_groups(index);
         }
-        self.served = served;
         freed
     }
 }

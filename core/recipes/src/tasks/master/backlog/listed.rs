@@ -3,7 +3,6 @@
 //! It asks for pages of headers, one at a time, so the payloads of tasks that cannot run soon are
 //! not transferred. On a server without such pages, the listed tasks share the ordinary reads.
 
-use super::lanes::Lane;
 use super::{Backlog, Slot, Source};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::record::TaskId;
@@ -81,11 +80,16 @@ impl Backlog {
 
     /// Returns `true` if pages have left out payloads that are needed next. Until they are read,
     /// the tasks of other lanes would overtake theirs.
-    pub(crate) fn awaits_payloads(&self) -> bool {
-        let lacks_first = |lane: &Lane| lane.leading().next().is_none();
-        self.listed.as_ref().is_some_and(|listed| !listed.lacks_pages)
-            && (self.lanes.served.values().any(lacks_first)
-                || self.reading.keys().any(|(task, _)| self.metadata(*task).is_some()))
+    pub(crate) fn awaits_payloads(&mut self) -> bool {
+        if self.listed.as_ref().is_none_or(|listed| listed.lacks_pages) {
+            return false;
+        }
+        let lacks_first = self.lanes.find_served(|lane| lane.is_open()).into_iter().any(|index| {
+            let lane = &mut self.lanes[index];
+            let first = lane.first(&self.ring).first().copied();
+            first.is_some_and(|first| lane.records.get(first.task).is_none())
+        });
+        lacks_first || self.reading.keys().any(|(task, _)| self.metadata(*task).is_some())
     }
 
     /// Returns `true` if `task` has arrived before the listed tasks have all been read.

@@ -13,7 +13,7 @@ use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::{TaskHead, TaskId};
 
 /// The estimated memory of a cached record without its payload, in bytes.
-const HEADER_BYTES: usize = 1_024;
+pub(super) const HEADER_BYTES: usize = 1_024;
 /// The minimum delay before a task that a worker declined or failed is assigned or claimed again.
 /// Without it, a single worker would receive that task in a tight loop, and no later one.
 const REASSIGN_DELAY: Duration = Duration::from_millis(100);

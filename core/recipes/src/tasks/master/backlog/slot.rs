@@ -1,18 +1,20 @@
 //! What the backlog stores for every waiting task.
 //!
 //! Any worker can become the master, so these types are kept small. A task takes 64 bytes here, and
-//! up to 72 more in the indexes of its lane, its keys, its delay and its start deadline.
+//! up to 56 more in the indexes of its queue, its delay and its start deadline.
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::BTreeSet;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustc_hash::FxHashSet;
+use smol_str::SmolStr;
 use tokio::time::Instant;
 
-use super::lanes::{Class, LaneId, LaneKey, Rank};
-use super::turns::{NO_ROUND, PAST_ROUND, Round};
-use super::{MIN_WAIT_FOR_PROMOTION, Ready, size};
+use super::lanes::{LaneId, LaneKey};
+use super::promotion::MIN_WAIT_FOR_PROMOTION;
+use super::ring::PairId;
+use super::{Ready, size};
 use crate::tasks::record::compact::{CompactId, Moment};
 use crate::tasks::record::key_limit::KeyLimit;
 
@@ -76,12 +78,14 @@ pub(super) struct Metadata {
     generation: u32,
     pub(super) version: i32,
     pub(super) priority: i32,
-    /// The round in which the task has its turn.
-    pub(super) round: Round,
-    /// The first round that had not begun when the task entered its lane.
-    pub(super) earliest_round: Round,
+    /// The task's pair, while the task is in its lane.
+    pub(super) pair: Option<PairId>,
+    /// The count of its queue's assignments when the task entered. Until then, this is the number
+    /// of assignments that are assumed to have passed the task already.
+    pub(super) count_at_entry: u32,
     size_units: u16,
-    pub(super) is_promoted: bool,
+    /// Whether the task has been offered a promotion, which it keeps until it starts.
+    pub(super) stays_overdue: bool,
     /// Whether the task has missed its start deadline, so that it must never enter a lane again.
     pub(super) has_expired: bool,
 }
@@ -113,13 +117,6 @@ impl Metadata {
         let has_waited = seen.is_none() && !ready.waited.is_zero();
         let due_since = if has_waited { ago(ready.age) } else { queued };
         let remaining = limit.saturating_sub(Duration::from_millis(ready.head.scheduling.waited));
-        // Such tasks are few, because workers have just held them, unlike retried dead letters.
-        let was_returned = ready.head.scheduling.turn > 0
-            && ready.head.history.last.is_none()
-            && ready.due_time.is_none()
-            && ready.due_in.is_zero()
-            && !profile.lane.is_retry();
-        let round = if profile.lane.is_fair && was_returned { PAST_ROUND } else { NO_ROUND };
         Metadata {
             profile,
             queued,
@@ -129,27 +126,20 @@ impl Metadata {
             generation,
             version: ready.version,
             priority: ready.head.options.priority,
-            round,
-            earliest_round: NO_ROUND,
+            pair: None,
+            count_at_entry: 0,
             size_units: 0,
-            is_promoted: false,
+            stays_overdue: false,
             has_expired: false,
         }
     }
 
-    /// Returns the task's rank in its lane.
-    pub(super) fn rank(&self, task: CompactId) -> Rank {
-        if self.is_promoted { Rank::promoted(task) } else { self.rank_by_priority(task) }
-    }
-
-    pub(super) fn rank_by_priority(&self, task: CompactId) -> Rank {
-        let round = self.round.max(self.earliest_round);
-        Rank { class: Class::Priority(Reverse(self.priority), round), task }
-    }
-
-    /// Returns the task's rank among those with its limit key, unless it is promoted.
-    pub(super) fn rank_in_gate(&self, task: CompactId) -> Rank {
-        Rank { class: Class::Priority(Reverse(self.priority), self.round), task }
+    /// Marks the task as being outside its lane, and returns the data with which it was in there.
+    pub(super) fn leave(&mut self) -> Metadata {
+        let before = self.clone();
+        self.pair = None;
+        self.count_at_entry = 0;
+        before
     }
 
     /// Returns the estimated size of the record, in bytes.
@@ -168,37 +158,28 @@ impl Metadata {
 pub(super) struct Profile {
     pub(super) lane: LaneId,
     pub(super) limit: Option<Arc<KeyLimit>>,
-    pub(super) fairness_key: Option<Arc<str>>,
+    /// The fairness key, which is empty if the task has none.
+    pub(super) fairness_key: SmolStr,
 }
 
-impl Profile {
-    fn sort_key(&self) -> impl Ord {
-        let limit = self.limit.as_ref();
-        let limit = limit.map(|it| (&it.key, it.max_running, it.max_starts, it.period_ms));
-        (&self.fairness_key, limit, &self.lane)
-    }
-}
-
-impl Ord for Profile {
-    fn cmp(&self, other: &Profile) -> Ordering {
-        self.sort_key().cmp(&other.sort_key())
-    }
-}
-
-impl PartialOrd for Profile {
-    fn partial_cmp(&self, other: &Profile) -> Option<Ordering> {
-        Some(self.cmp(other))
+impl Hash for Profile {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.lane.hash.hash(hasher);
+        self.fairness_key.hash(hasher);
+        if let Some(limit) = &self.limit {
+            (&limit.key, limit.max_running, limit.max_starts, limit.period_ms).hash(hasher);
+        }
     }
 }
 
 /// The profiles of the waiting tasks.
 #[derive(Debug, Default)]
-pub(super) struct Profiles(BTreeSet<Arc<Profile>>);
+pub(super) struct Profiles(FxHashSet<Arc<Profile>>);
 
 impl Profiles {
     pub(super) fn acquire(&mut self, ready: &Ready) -> Arc<Profile> {
-        let (lane, key) = (LaneKey::of(ready), ready.head.options.fair.as_str());
-        let fairness_key = lane.is_fair.then(|| key.into());
+        let lane = LaneKey::of(ready);
+        let fairness_key = SmolStr::new(&ready.head.options.fair);
         let profile = Profile { lane, limit: ready.limit.clone(), fairness_key };
         self.0.get(&profile).cloned().unwrap_or_else(|| {
             let profile = Arc::new(profile);
@@ -211,6 +192,9 @@ impl Profiles {
     pub(super) fn release(&mut self, profile: Arc<Profile>) {
         if Arc::strong_count(&profile) == 2 {
             self.0.remove(&profile);
+            if self.0.capacity() > 16 * (self.0.len() + 1) {
+                self.0.shrink_to_fit();
+            }
         }
     }
 

@@ -1,12 +1,11 @@
 //! Matches the waiting tasks with workers.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Action, READY_BYTES, Scheduler};
 use crate::tasks::master::assignment_request::Choice;
-use crate::tasks::master::backlog::LaneId;
+use crate::tasks::master::backlog::{Candidate, LaneId, Selection};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
@@ -29,14 +28,10 @@ enum Match {
     /// A capable worker has room, but may not receive this task yet.
     Deferred,
     /// The task must not start beside a cancelled handler that is still running.
-    Overlapping,
+    Overlapping(TaskId),
+    /// The task's record must be read again.
+    Uncached,
     Waiting,
-}
-
-/// Returns `true` if one of the `groups` that can run `lane` is `free`. An isolated attempt
-/// reserves a worker even if none has room.
-fn may_start(lane: &LaneId, groups: &[usize], free: &[usize]) -> bool {
-    lane.is_isolated() || groups.iter().any(|group| free.binary_search(group).is_ok())
 }
 
 impl Scheduler {
@@ -52,7 +47,7 @@ impl Scheduler {
         out.extend(steps.into_iter().map(Action::RunStep));
         self.apply_limits();
         self.requests.retain(|task, generation| self.backlog.is_current(task, generation));
-        self.workers.reservations.retain(|lane, _| self.backlog.rank(lane, 0).is_some());
+        self.workers.retain_reservations(|lane| self.backlog.is_open(lane));
         self.replan_at = None;
         let marks = self.backlog.read_marks();
         if !self.is_paused && !self.workers.states.is_empty() {
@@ -80,108 +75,102 @@ impl Scheduler {
         out.extend((!fetches.is_empty()).then_some(Action::Fetch(fetches)));
     }
 
-    /// Lets only those limited tasks into the lanes that may be assigned now. Returns the lanes
-    /// that have changed.
-    fn apply_limits(&mut self) -> BTreeSet<LaneId> {
+    /// Passes the room of the limits to the backlog. Returns `true` if a task may have become
+    /// eligible.
+    fn apply_limits(&mut self) -> bool {
         let changed = self.limiter.take_changed();
         self.backlog.apply_limits(changed, |limit| self.limiter.room(limit), self.now)
     }
 
-    /// Visits the lanes in the order of their first tasks. If no worker can take any candidate of a
-    /// lane, that lane is skipped and the other lanes continue.
+    /// Assigns tasks in the backlog's order, until no worker with room can take another.
     fn assign_ready(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
+        if !self.backlog.has_served_tasks() {
+            return;
+        }
         self.workers.awaits_slot = false;
         self.workers.share_prefetch();
-        let mut free = self.workers.groups_with_room();
-        if !free.is_empty() {
-            self.backlog.promote(self.now);
-        }
-        let fronts = self.backlog.fronts_of(&free);
-        let mut visits: BinaryHeap<_> =
-            fronts.map(|(order, lane)| Reverse((order, lane.clone(), 0))).collect();
-        let (mut assigned, mut fetching) = (0, BTreeSet::new());
+        let mut selection = self.selection.take().unwrap_or_default();
+        selection.begin(&self.backlog, self.workers.groups_with_room());
+        self.rank(&mut selection);
+        let mut assigned = 0;
+        // While a task's payload is fetched, later tasks must not use up the room of its key.
+        let mut fetching = BTreeSet::new();
         while assigned < MAX_ASSIGNMENTS_PER_PASS
-            && let Some(Reverse((order, lane, mut position))) = visits.pop()
+            && let Some(candidate) = selection.next(&self.backlog)
         {
-            if !may_start(&lane, self.backlog.groups(&lane), &free) {
-                continue;
-            }
-            // An entry is outdated if a promotion or a limit has changed the front of its lane.
-            let current = self.backlog.order(&lane, position).filter(|it| it.rank == order.rank);
-            if current != Some(order) {
-                // The task is the same, but another lane has used the turn that the two share.
-                visits.extend(current.map(|order| Reverse((order, lane, position))));
-                continue;
-            }
-            if !self.functions.has_room(lane.needs.function(), &self.limiter) {
-                self.workers.reservations.remove(&lane);
-                continue;
-            }
-            // While a task's payload is fetched, later tasks must not use up the room of its key.
-            if let Some(key) = self.backlog.limit_key(&order.rank)
-                && (fetching.contains(key)
-                    || self.backlog.candidate(&lane, position, self.now).is_none())
+            if !fetching.is_empty()
+                && self.backlog.limit_key(&candidate).is_some_and(|key| fetching.contains(key))
             {
-                fetching.insert(key.to_owned());
+                selection.skip_lane(&candidate);
                 continue;
             }
-            let mut changed = BTreeSet::new();
-            match self.find_worker(&lane, position, strategy, out) {
+            match self.find_worker(&candidate, strategy, out) {
                 Match::Worker(worker) => {
-                    self.assign(&lane, position, &worker, out);
+                    self.assign(&mut selection, &candidate, &worker, out);
                     assigned += 1;
-                    changed = self.apply_limits();
-                    if !self.workers.has_room(&worker) {
-                        free = self.workers.groups_with_room();
+                    if self.apply_limits() {
+                        selection.begin(&self.backlog, self.workers.groups_with_room());
+                    } else if self.backlog.has_served_tasks() && !self.workers.has_room(&worker) {
+                        selection.narrow(&self.backlog, self.workers.groups_with_room());
                     }
-                    if !free.is_empty() {
-                        changed.extend(self.backlog.promote(self.now));
-                    }
+                    self.rank(&mut selection);
                 }
                 Match::Declined => {
-                    self.workers.reservations.remove(&lane);
-                    // A promoted task that is declined must not block the rest of its lane.
-                    if position > 0 || !self.backlog.demote(&lane, self.now) {
-                        continue;
+                    self.workers.reservations.remove(&candidate.lane);
+                    if candidate.is_promotion {
+                        self.backlog.demote(&candidate, self.now);
+                        self.rank(&mut selection);
+                    } else {
+                        selection.skip_lane(&candidate);
                     }
                 }
                 Match::Deferred => {
                     self.replan_at = Some(self.now + RECONSIDER_INTERVAL);
-                    position += 1;
+                    selection.refuse(&candidate);
                 }
-                Match::Overlapping => {
-                    let Some(ready) = self.backlog.take(&lane, position) else { continue };
-                    self.backlog.postpone(&ready.task, self.now + RECONSIDER_INTERVAL);
+                Match::Overlapping(task) => {
+                    self.backlog.postpone(&task, self.now + RECONSIDER_INTERVAL);
+                    self.apply_limits();
+                    self.rank(&mut selection);
                 }
-                Match::Waiting => continue,
-            }
-            let resumed = (!changed.contains(&lane)).then_some((lane, position));
-            for (lane, position) in changed.into_iter().map(|lane| (lane, 0)).chain(resumed) {
-                let order = self.backlog.order(&lane, position);
-                visits.extend(order.map(|order| Reverse((order, lane, position))));
+                Match::Uncached => {
+                    let key = self.backlog.limit_key(&candidate);
+                    fetching.extend(key.filter(|_| !candidate.is_promotion).map(str::to_owned));
+                    selection.await_record(&candidate);
+                }
+                Match::Waiting => selection.skip_lane(&candidate),
             }
         }
+        self.selection = Some(selection);
+    }
+
+    /// Ranks the tasks whose functions have not reached their limits.
+    fn rank(&mut self, selection: &mut Selection) {
+        let has_room =
+            |lane: &LaneId| self.functions.has_room(lane.needs.function(), &self.limiter);
+        self.workers.retain_reservations(has_room);
+        selection.rank(&mut self.backlog, has_room, self.now);
     }
 
     fn find_worker(
         &mut self,
-        lane: &LaneId,
-        position: usize,
+        candidate: &Candidate,
         strategy: Option<&dyn Strategy>,
         out: &mut Vec<Action>,
     ) -> Match {
-        let Some((ready, waited)) = self.backlog.candidate(lane, position, self.now) else {
-            return Match::Waiting;
+        let Some((ready, waited)) = self.backlog.record(candidate, self.now) else {
+            return Match::Uncached;
         };
         let heads = self.workers.states.values().filter_map(|state| state.head.as_ref());
         let follows = ready.head.scheduling.follows;
         if follows.is_some_and(|task| self.owners.current(&task.expand()).is_some())
             || ready.head.awaits_handler(heads)
         {
-            return Match::Overlapping;
+            return Match::Overlapping(ready.task.clone());
         }
+        let groups = self.backlog.capable_groups(candidate);
         let Eligible { free, may_change } =
-            self.workers.eligible((lane, self.backlog.groups(lane)), ready, waited, self.now);
+            self.workers.eligible(candidate, groups, ready, waited, self.now);
         if free.is_empty() {
             return if may_change { Match::Deferred } else { Match::Waiting };
         }
@@ -199,10 +188,19 @@ impl Scheduler {
         }
     }
 
-    fn assign(&mut self, lane: &LaneId, position: usize, worker: &str, out: &mut Vec<Action>) {
+    fn assign(
+        &mut self,
+        selection: &mut Selection,
+        candidate: &Candidate,
+        worker: &str,
+        out: &mut Vec<Action>,
+    ) {
+        let lane = &candidate.lane;
         self.workers.reservations.remove(lane);
         let Some(state) = self.workers.states.get_mut(worker) else { return };
-        let Some(mut ready) = self.backlog.take(lane, position) else { return };
+        let Some(mut ready) = selection.take(&mut self.backlog, candidate, state.group) else {
+            return;
+        };
         let supports = |flag: fn(&WorkerHead) -> bool| state.head.as_ref().is_some_and(flag);
         let function_limit = self.functions.limit(lane.needs.function());
         let is_ordinary = function_limit.is_none()

@@ -7,6 +7,7 @@ mod fairness;
 mod functions;
 mod limits;
 mod old_zookeeper;
+mod order;
 mod questions;
 
 use bytes::Bytes;
@@ -45,6 +46,16 @@ fn listed(tasks: impl IntoIterator<Item = u32>) -> Backlog {
     let mut backlog = Scan::default().backlog;
     tasks.into_iter().for_each(|n| backlog.insert(task(n), None));
     backlog
+}
+
+/// Takes the next task for the only group of workers, if its record is cached.
+fn take_next(backlog: &mut Backlog, now: Instant) -> Option<Ready> {
+    let mut selection = Selection::default();
+    selection.begin(backlog, vec![0]);
+    selection.rank(backlog, |_| true, now);
+    let candidate = selection.next(backlog)?;
+    backlog.record(&candidate, now)?;
+    selection.take(backlog, &candidate, 0)
 }
 
 /// Returns a start record, and the czxids of `tasks`. Task `n` was assigned at zxid `n`.
@@ -617,8 +628,7 @@ fn large_tasks_are_read_at_most_twice() {
             }
             fetches = backlog.next_reads(READY_BYTES);
         }
-        let needs = backlog.lanes_by_rank().remove(0);
-        let first = backlog.take(&needs, 0).expect("the first task should be cached");
+        let first = take_next(&mut backlog, now).expect("the first task should be cached");
         assert_eq!(first.task, task(n));
         backlog.remove(&first.task);
     }

@@ -252,7 +252,7 @@ fn retry_waits_for_a_busy_worker_without_blocking_other_tasks() {
 fn retries_with_different_histories_share_a_lane() {
     let mut scheduler = scheduler(&[("a", 1)], 0);
     scheduler.add(1..=500, |ready| ready.head.history.failed_on = vec![ready.task.to_string()]);
-    assert_eq!(scheduler.backlog.fronts().count(), 1);
+    assert_eq!(scheduler.backlog.open_lanes().count(), 1);
     assert_eq!(scheduler.step(), "1a");
 }
 
@@ -338,17 +338,17 @@ fn tasks_that_no_worker_can_run_are_not_considered() {
         ready.payload = large.clone();
     });
     scheduler.add(201..=203, |_| {});
-    assert_eq!(scheduler.backlog.fronts().count(), 1);
+    assert_eq!(scheduler.backlog.open_lanes().count(), 1);
     assert_eq!(scheduler.step(), "201a 202a 203a", "the cache should have room for these tasks");
     let abilities = vec![task(7).to_string()];
     scheduler.on_event(QueueNode::Worker("b".into()), EventKind::Created, &mut Vec::new());
     let head = WorkerHead { capacity: 0, abilities, ..WorkerHead::default() };
     scheduler.on_worker_read("b", Some(head), &mut Vec::new());
     scheduler.planned();
-    assert_eq!(scheduler.backlog.fronts().count(), 1);
+    assert_eq!(scheduler.backlog.open_lanes().count(), 1);
     scheduler.on_event(QueueNode::Worker("b".into()), EventKind::Deleted, &mut Vec::new());
     scheduler.planned();
-    assert_eq!(scheduler.backlog.fronts().count(), 0);
+    assert_eq!(scheduler.backlog.open_lanes().count(), 0);
 }
 
 #[test]

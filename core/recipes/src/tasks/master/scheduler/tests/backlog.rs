@@ -15,14 +15,11 @@ fn later_tasks_do_not_keep_earlier_ones_out_of_the_cache() {
         }
         scheduler.is_paused = false;
         let mut assigned = 0;
-        for lane in scheduler.backlog.lanes_by_rank() {
-            while assigned < 10
-                && scheduler.backlog.candidate(&lane, 0, scheduler.now).is_some()
-                && let Some(ready) = scheduler.backlog.take(&lane, 0)
-            {
-                scheduler.backlog.remove(&ready.task);
-                assigned += 1;
-            }
+        while assigned < 10
+            && let Some(ready) = take_next(&mut scheduler.backlog, scheduler.now)
+        {
+            scheduler.backlog.remove(&ready.task);
+            assigned += 1;
         }
         batches.push(assigned);
     }
@@ -106,6 +103,22 @@ fn lane_with_busy_workers_leaves_room_for_other_lanes() {
     scheduler.add(301..=500, large);
     let round_trips = round_trips_to_assign(&mut scheduler, 200, large);
     assert!(round_trips <= 8, "{round_trips} round trips");
+}
+
+#[test]
+fn payloads_are_read_ahead_in_the_order_of_turns() {
+    let payload = Bytes::from(vec![0; READY_BYTES / 200]);
+    for limit in [None, Some(super::limits::running("api", 1_000))] {
+        let edit = |ready: &mut Ready| {
+            ready.payload = payload.clone();
+            ready.head.options.fair = (ready.task.sequence() / 250).to_string();
+            ready.limit.clone_from(&limit);
+        };
+        let mut scheduler = scheduler(&[("a", 1_000)], 0);
+        scheduler.add(0..1_000, edit);
+        let round_trips = round_trips_to_assign(&mut scheduler, 1_000, edit);
+        assert!(round_trips <= 12, "{round_trips} round trips");
+    }
 }
 
 #[test]

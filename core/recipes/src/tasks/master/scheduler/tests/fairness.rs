@@ -68,7 +68,7 @@ fn keys_take_turns_with_each_other_and_with_the_tasks_without_one() {
     for capacity in [1, 9] {
         let mut shop = Shop::new(capacity);
         shop.submit("f", "---aaaabb");
-        assert_eq!(shop.run(9), "-a-ba-baa", "with {capacity} slots");
+        assert_eq!(shop.run(9), "-ab-ab-aa", "with {capacity} slots");
     }
 }
 
@@ -77,7 +77,7 @@ fn keys_take_turns_across_functions() {
     let mut shop = Shop::new(1);
     shop.submit("f", "aaabbb");
     shop.submit("g", "ccc");
-    assert_eq!(shop.run(9), "acbacbacb");
+    assert_eq!(shop.run(9), "abcabcabc");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn new_key_waits_for_one_round_and_gets_no_credit_for_the_past() {
         shop.submit("f", "aaaaaaaa");
         assert_eq!(shop.run(4), "aaaa");
         shop.submit("f", "bbb");
-        assert_eq!(shop.run(7), "bababaa");
+        assert_eq!(shop.run(7), "abababa");
     }
 }
 
@@ -108,7 +108,7 @@ fn lanes_take_turns_under_a_shared_limit() {
     let mut shop = Shop { limit: Some(running("api", 1)), ..Shop::new(9) };
     shop.submit("f", "aaa---");
     shop.submit("g", "bbb");
-    assert_eq!(shop.run(9), "-ab-ab-ab");
+    assert_eq!(shop.run(9), "a-ba-ba-b");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn retry_under_a_shared_limit_gives_no_credit_to_a_new_key() {
     shop.run(6);
     shop.submit_with("f", "r", |head| head.history.failed_on = vec!["gone".to_owned()]);
     shop.submit("f", "bbb");
-    assert_eq!(shop.run(7), "barbaba");
+    assert_eq!(shop.run(7), "arbabab");
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn key_that_has_waited_for_its_limit_does_not_shut_out_the_others() {
     shop.scheduler.limiter.set_lingering("w", &["a".to_owned()]);
     assert_eq!(shop.run(6), "bbbbbb");
     shop.scheduler.limiter.set_lingering("w", &[]);
-    assert_eq!(shop.run(6), "aabaab");
+    assert_eq!(shop.run(6), "ababab");
 }
 
 #[test]
@@ -154,15 +154,21 @@ fn urgent_tasks_do_not_use_the_turn_of_a_lower_priority() {
         shop.submit_with("f", "u", |head| head.options.priority = 1);
         shop.run(2)
     });
-    assert_eq!(pairs.collect::<String>(), "u-ubu-ub");
+    assert_eq!(pairs.collect::<String>(), "ubu-ubu-");
 }
 
 #[test]
 fn returned_task_does_not_wait_behind_the_backlog_of_its_key() {
     let mut shop = Shop::new(1);
     shop.submit("f", "aaa");
-    shop.submit_with("f", "a", |head| head.scheduling.turn = 1);
-    assert_eq!(shop.scheduler.assigned(), [3]);
+    assert_eq!(shop.scheduler.step(), "0w");
+    let assignment = QueueNode::Assignment("w".to_owned(), task(0));
+    shop.scheduler.on_event(assignment, EventKind::Deleted, &mut Vec::new());
+    shop.scheduler.add([0], |ready| {
+        ready.head.options.needs = Needs::new("f", &[]);
+        ready.head.options.fair = "a".to_owned();
+    });
+    assert_eq!(shop.scheduler.step(), "0w");
 }
 
 #[test]

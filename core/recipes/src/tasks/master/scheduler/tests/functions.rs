@@ -56,7 +56,11 @@ fn paused_function_leaves_the_lanes_and_the_workers_to_others() {
     scheduler.add(1..=1_000, of("hook"));
     scheduler.add([1_001], of("mail"));
     assert_eq!(scheduler.step(), "1001a");
-    assert_eq!(scheduler.backlog.fronts().count(), 0, "paused tasks should cost nothing per pass");
+    assert_eq!(
+        scheduler.backlog.open_lanes().count(),
+        0,
+        "paused tasks should cost nothing per pass"
+    );
     scheduler.control(false, FunctionLimit::new().max_running(2));
     assert_eq!(scheduler.step(), "1a 2a");
 }

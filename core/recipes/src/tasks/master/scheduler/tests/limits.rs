@@ -85,7 +85,11 @@ fn blocked_key_leaves_the_lanes_and_the_workers_to_other_tasks() {
     scheduler.add([1_001], with(&running("other", 2)));
     scheduler.add([1_002], |_| {});
     assert_eq!(scheduler.step(), "1a 2a 1001a 1002a");
-    assert_eq!(scheduler.backlog.fronts().count(), 0, "held tasks should cost nothing per pass");
+    assert_eq!(
+        scheduler.backlog.open_lanes().count(),
+        0,
+        "held tasks should cost nothing per pass"
+    );
     for n in [2, 1_001, 1_002] {
         scheduler.complete("a", n);
     }

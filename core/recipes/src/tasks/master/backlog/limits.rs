@@ -1,0 +1,180 @@
+//! Opens and closes the queues of limited tasks as the room of their limits changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use super::lanes::LaneIndex;
+use super::queue::{Queue, QueueId, Rank, UNLIMITED};
+use super::{Backlog, Metadata};
+use crate::tasks::record::compact::Moment;
+use crate::tasks::record::key_limit::KeyLimit;
+
+#[derive(Clone, Debug)]
+struct LimitedQueue {
+    lane: LaneIndex,
+    id: QueueId,
+    limit: Arc<KeyLimit>,
+}
+
+/// The queues of each limit key.
+#[derive(Debug, Default)]
+pub(super) struct LimitKeys {
+    queues: BTreeMap<String, Vec<LimitedQueue>>,
+    /// The keys that [`Backlog::apply_limits`] must visit, even if their room is unchanged.
+    changed: BTreeSet<String>,
+    last_id: QueueId,
+}
+
+impl LimitKeys {
+    /// Returns the queue of a task that is entering or leaving `lane`.
+    pub(super) fn queue_for(&mut self, lane: LaneIndex, metadata: &Metadata) -> QueueId {
+        let Some(limit) = &metadata.profile.limit else { return UNLIMITED };
+        self.changed.insert(limit.key.clone());
+        let queues = self.queues.entry(limit.key.clone()).or_default();
+        if let Some(queue) = queues.iter().find(|queue| queue.lane == lane && queue.limit == *limit)
+        {
+            return queue.id;
+        }
+        self.last_id += 1;
+        queues.reserve_exact(1);
+        queues.push(LimitedQueue { lane, id: self.last_id, limit: Arc::clone(limit) });
+        self.last_id
+    }
+
+    /// Forgets a queue that has become empty.
+    pub(super) fn remove(&mut self, key: &str, id: QueueId) {
+        let Some(queues) = self.queues.get_mut(key) else { return };
+        queues.retain(|queue| queue.id != id);
+        if queues.is_empty() {
+            self.queues.remove(key);
+        }
+    }
+
+    /// Returns the queues that have the limit key of a task.
+    fn sharing(&self, metadata: &Metadata) -> &[LimitedQueue] {
+        let queues = metadata.profile.limit.as_ref().and_then(|limit| self.queues.get(&limit.key));
+        queues.map_or(&[], Vec::as_slice)
+    }
+}
+
+impl Backlog {
+    /// Updates the room of the limited queues. Returns `true` if a task may have become eligible.
+    ///
+    /// `room` tells how many more tasks with a limit may be assigned. `changed` lists the keys for
+    /// which its result may differ from the previous call.
+    pub(crate) fn apply_limits(
+        &mut self,
+        changed: Vec<String>,
+        room: impl Fn(&KeyLimit) -> u32,
+        now: Instant,
+    ) -> bool {
+        if changed.is_empty() && self.limit_keys.changed.is_empty() {
+            return false;
+        }
+        let mut keys = std::mem::take(&mut self.limit_keys.changed);
+        keys.extend(changed);
+        let mut has_released = false;
+        for key in keys {
+            let queues = self.limit_keys.queues.get(&key).into_iter().flatten().cloned();
+            let (full, others): (Vec<_>, Vec<_>) =
+                queues.partition(|queue| room(&queue.limit) == 0);
+            for queue in &full {
+                self.set_room(queue, 0);
+            }
+            for queue in &others {
+                let is_held = full.iter().any(|full| self.holds_back(full, queue, now.into()));
+                has_released |= self.set_room(queue, if is_held { 0 } else { room(&queue.limit) });
+            }
+        }
+        has_released
+    }
+
+    fn queue(&self, queue: &LimitedQueue) -> &Queue {
+        self.lanes[queue.lane].queue(queue.id)
+    }
+
+    /// Returns `true` if the queue has opened, or its retries may stop waiting for another worker.
+    fn set_room(&mut self, queue: &LimitedQueue, room: u32) -> bool {
+        let before = self.queue(queue).room;
+        if room == before {
+            return false;
+        }
+        self.lanes.change(queue.lane, queue.id, |queue, heads| {
+            queue.set_room(room, &self.ring, heads);
+        });
+        before == 0 || (room == 1 && self.lanes[queue.lane].id.is_retry())
+    }
+
+    /// Returns `true` if a task of the `full` queue comes before those of an `other` one, which has
+    /// the same key and a wider limit. They must then wait, or the narrow limit might never have
+    /// room.
+    fn holds_back(&mut self, full: &LimitedQueue, other: &LimitedQueue, now: Moment) -> bool {
+        if self.lanes[full.lane].id.needs != self.lanes[other.lane].id.needs {
+            return false;
+        }
+        let ranks = [full, other].map(|queue| self.first_of(queue));
+        let Some(age) = self.queue(full).ages.first_key() else { return false };
+        let count = self.queue(full).count;
+        let is_passed = self.metadata(age.task).is_some_and(|task| count.missing_for(task) == 0);
+        if is_passed && age.allows_promotion(now) {
+            return true;
+        }
+        // Time and the turns of other keys' tasks can change the answer without changing this key.
+        let pairs = ranks.map(|rank| rank.map(|rank| rank.place.pair));
+        let has_many_pairs = [full, other].iter().any(|queue| self.queue(queue).unshown.len() > 1);
+        let is_fair = [full, other].iter().any(|queue| self.lanes[queue.lane].id.is_fair);
+        if is_passed || (is_fair && (has_many_pairs || pairs[0] != pairs[1])) {
+            self.limit_keys.changed.insert(full.limit.key.clone());
+        }
+        ranks[0] < ranks[1]
+    }
+
+    fn first_of(&mut self, queue: &LimitedQueue) -> Option<Rank> {
+        self.lanes.change(queue.lane, queue.id, |queue, heads| queue.first(&self.ring, heads))
+    }
+
+    /// Returns `true` if a task's limit has one place left, for which another task is waiting too.
+    pub(super) fn competes_for_last_place(&self, lane: LaneIndex, metadata: &Metadata) -> bool {
+        let mut tasks = 0;
+        let mut is_last_place = false;
+        for queue in self.limit_keys.sharing(metadata) {
+            if self.lanes[queue.lane].id.needs == metadata.profile.lane.needs {
+                tasks += self.queue(queue).ages.len();
+            }
+            if queue.lane == lane && Some(&queue.limit) == metadata.profile.limit.as_ref() {
+                is_last_place = self.queue(queue).room == 1;
+            }
+        }
+        is_last_place && tasks > 1
+    }
+
+    /// Counts the assignment of a task to `group` for the queues that it passes within its limit
+    /// key, and that would otherwise starve: those that wait for a narrower limit, and those that
+    /// lose the last place although another group had room for them. The latter are in `eligible`
+    /// lanes.
+    pub(super) fn count_within_limit(
+        &mut self,
+        metadata: &Metadata,
+        group: usize,
+        eligible: &[LaneIndex],
+    ) {
+        for queue in self.limit_keys.sharing(metadata) {
+            let lane = &self.lanes[queue.lane];
+            let is_passed = match lane.queue(queue.id).room {
+                0 => lane.id.needs == metadata.profile.lane.needs,
+                1 => !lane.runs_on(group) && eligible.binary_search(&queue.lane).is_ok(),
+                _ => false,
+            };
+            if is_passed {
+                self.lanes.change(queue.lane, queue.id, |queue, _| queue.count.total += 1);
+            }
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn has_limited_tasks(&self) -> bool {
+        self.profiles.has_limit() || !self.limit_keys.queues.is_empty()
+    }
+}

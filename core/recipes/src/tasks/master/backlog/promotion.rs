@@ -1,0 +1,75 @@
+//! Counts the assignments that pass each task, so that none starves.
+//!
+//! A counter in every task would make each assignment visit the whole backlog. Instead, a lane
+//! counts the assignments for which it is eligible, and a queue adopts those during which it was
+//! open. A task only stores its queue's count at the time when it entered.
+
+use std::time::Duration;
+
+use super::Metadata;
+use super::queue::Queue;
+use crate::tasks::record::compact::{CompactId, Moment};
+
+/// The number of assignments that must pass a task before it is promoted.
+pub(crate) const PROMOTION_INTERVAL: u32 = 16;
+/// The minimum time that a task must wait before it is promoted.
+pub(super) const MIN_WAIT_FOR_PROMOTION: Duration = Duration::from_secs(10);
+
+/// The sort key that puts the longest-waiting task first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Age {
+    pub(super) since: Moment,
+    pub(super) task: CompactId,
+}
+
+impl Age {
+    pub(super) fn allows_promotion(self, now: Moment) -> bool {
+        now.since(self.since) >= MIN_WAIT_FOR_PROMOTION
+    }
+}
+
+/// A count of assignments.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Count {
+    pub(super) total: u64,
+    /// The total after the latest promotion, from which the tasks count again.
+    restarted_at: u64,
+}
+
+impl Count {
+    /// The initial count, which leaves room for a task's head start.
+    pub(super) const NEW: Count = Count { total: PROMOTION_INTERVAL as u64, restarted_at: 0 };
+
+    pub(super) fn restart(&mut self) {
+        self.restarted_at = self.total;
+    }
+
+    /// Returns the [`Metadata::count_at_entry`] of a task that enters now.
+    pub(super) fn at_entry(self, head_start: u32) -> u32 {
+        (self.total as u32).wrapping_sub(head_start)
+    }
+
+    /// Returns how many more assignments must pass a task before it can be promoted.
+    pub(super) fn missing_for(self, metadata: &Metadata) -> u64 {
+        if metadata.stays_overdue {
+            return 0;
+        }
+        let since_entry = (self.total as u32).wrapping_sub(metadata.count_at_entry);
+        let passed = u64::from(since_entry).min(self.total - self.restarted_at);
+        u64::from(PROMOTION_INTERVAL).saturating_sub(passed)
+    }
+}
+
+impl Queue {
+    /// Returns the queue's current count, given that of its lane.
+    pub(super) fn count_within(&self, lane: Count) -> Count {
+        let mut count = self.count;
+        if self.is_open() {
+            if lane.restarted_at > self.counted_through {
+                count.restarted_at = count.total + lane.restarted_at - self.counted_through;
+            }
+            count.total += lane.total - self.counted_through;
+        }
+        count
+    }
+}

@@ -1,0 +1,184 @@
+//! The ring in which the pairs of a function and a fairness key take turns.
+//!
+//! A pair joins at the back when it gets a due task, moves there when one of its tasks is assigned,
+//! and leaves with its last task. Each priority has its own pairs.
+
+use std::cmp::Reverse;
+use std::num::NonZeroU32;
+
+use rustc_hash::FxHashMap;
+use smol_str::SmolStr;
+
+use super::Metadata;
+use crate::base::packed_map::PackedMap;
+use crate::tasks::record::compact::CompactId;
+
+pub(super) type PairId = NonZeroU32;
+
+/// The place of a pair in the ring. Lower places come first, and a pair's place only ever grows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    pub(super) priority: Reverse<i32>,
+    pub(super) turn: u64,
+    pub(super) pair: PairId,
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct PairName {
+    priority: i32,
+    function: SmolStr,
+    key: SmolStr,
+}
+
+impl PairName {
+    fn of(metadata: &Metadata) -> PairName {
+        PairName {
+            priority: metadata.priority,
+            function: metadata.profile.lane.needs.function().into(),
+            key: metadata.profile.fairness_key.clone(),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Pair {
+    place: Place,
+    tasks: usize,
+}
+
+/// The pairs that have due tasks.
+#[derive(Debug, Default)]
+pub(super) struct Ring {
+    ids: FxHashMap<PairName, PairId>,
+    pairs: FxHashMap<PairId, Pair>,
+    last_turn: u64,
+}
+
+impl Ring {
+    pub(super) fn place(&self, pair: PairId) -> Place {
+        self.pairs[&pair].place
+    }
+
+    /// Counts a task that has become due, and returns the place of its pair.
+    pub(super) fn join(&mut self, metadata: &Metadata) -> Place {
+        let id = *self.ids.entry(PairName::of(metadata)).or_insert_with(|| {
+            // The ID is the low half of the pair's first turn, so it must fit no other pair.
+            loop {
+                self.last_turn += 1;
+                let id = PairId::new(self.last_turn as u32);
+                if let Some(id) = id.filter(|id| !self.pairs.contains_key(id)) {
+                    return id;
+                }
+            }
+        });
+        let back = Place { priority: Reverse(metadata.priority), turn: self.last_turn, pair: id };
+        let pair = self.pairs.entry(id).or_insert(Pair { place: back, tasks: 0 });
+        pair.tasks += 1;
+        pair.place
+    }
+
+    pub(super) fn move_to_back(&mut self, id: PairId) {
+        if let Some(pair) = self.pairs.get_mut(&id)
+            && pair.place.turn < self.last_turn
+        {
+            self.last_turn += 1;
+            pair.place.turn = self.last_turn;
+        }
+    }
+
+    /// Stops counting a task of the pair `id`.
+    pub(super) fn leave(&mut self, id: PairId, metadata: &Metadata) {
+        let Some(pair) = self.pairs.get_mut(&id) else { return };
+        pair.tasks -= 1;
+        if pair.tasks > 0 {
+            return;
+        }
+        self.pairs.remove(&id);
+        self.ids.remove(&PairName::of(metadata));
+        if self.pairs.capacity() > 16 * (self.pairs.len() + 1) {
+            self.pairs.shrink_to_fit();
+            self.ids.shrink_to_fit();
+        }
+    }
+}
+
+/// Some tasks of one pair, oldest first, each with a value.
+pub(super) type Line<V = ()> = PackedMap<CompactId, V>;
+
+#[derive(Debug)]
+struct Member<V> {
+    /// The member's entry in [`Lines::places`].
+    place: Place,
+    line: Line<V>,
+}
+
+/// Non-empty lines in the order of the ring.
+///
+/// A pair can have lines in many such sets, so they are not updated when it moves. Its stored place
+/// is then too low, and [`Lines::next`] corrects it on the way.
+#[derive(Debug, Default)]
+pub(super) struct Lines<V = ()> {
+    members: PackedMap<PairId, Member<V>>,
+    places: PackedMap<Place>,
+}
+
+impl<V> Lines<V> {
+    pub(super) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    pub(super) fn get(&self, pair: PairId) -> Option<&Line<V>> {
+        Some(&self.members.get(pair)?.line)
+    }
+
+    pub(super) fn insert(&mut self, place: Place, task: CompactId, value: V) {
+        if let Some(member) = self.members.get_mut(place.pair) {
+            return member.line.insert(task, value);
+        }
+        let mut line = Line::default();
+        line.insert(task, value);
+        self.insert_line(place, line);
+    }
+
+    /// Adds the line of a pair that has none here.
+    pub(super) fn insert_line(&mut self, place: Place, line: Line<V>) {
+        self.members.insert(place.pair, Member { place, line });
+        self.places.add(place);
+    }
+
+    pub(super) fn remove(&mut self, pair: PairId, task: CompactId) {
+        let Some(member) = self.members.get_mut(pair) else { return };
+        member.line.remove(task);
+        if member.line.is_empty() {
+            self.remove_line(pair);
+        }
+    }
+
+    pub(super) fn remove_line(&mut self, pair: PairId) -> Option<Line<V>> {
+        let member = self.members.remove(pair)?;
+        self.places.remove(member.place);
+        Some(member.line)
+    }
+
+    /// Returns a place that no line precedes.
+    pub(super) fn lower_bound(&self) -> Option<Place> {
+        self.places.first_key()
+    }
+
+    /// Returns the place of the first line, or of the one after the `previous` result.
+    pub(super) fn next(&mut self, previous: Option<Place>, ring: &Ring) -> Option<Place> {
+        loop {
+            let stored = match previous {
+                Some(previous) => self.places.keys_from(previous).find(|next| *next > previous)?,
+                None => self.places.first_key()?,
+            };
+            let place = ring.place(stored.pair);
+            if place == stored {
+                return Some(place);
+            }
+            self.places.add(place);
+            self.places.remove(stored);
+            self.members.get_mut(place.pair)?.place = place;
+        }
+    }
+}

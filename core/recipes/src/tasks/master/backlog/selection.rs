@@ -1,0 +1,366 @@
+//! The rule that decides which task starts next, for masters and for claims.
+//!
+//! A free slot ranks the due tasks that its worker can run, and that no pause or limit holds back:
+//!
+//! 1. The longest-waiting task comes first if it is [overdue](super::promotion).
+//! 2. Higher priorities come before lower ones.
+//! 3. If no task of a priority has a fairness key, the lowest ID comes first.
+//! 4. Otherwise, pairs take turns in the [ring](super::ring), each with its lowest ID.
+//!
+//! The slot takes the first task that does not refuse its worker. Workers with the same abilities
+//! rank alike, so they choose as a *group*. `scheduler/tests/order/rule.rs` has the rule in naive
+//! form.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustc_hash::FxHashSet;
+use tokio::time::Instant;
+
+use super::lanes::{LaneIndex, Lanes};
+use super::promotion::{Age, PROMOTION_INTERVAL};
+use super::queue::Rank;
+use super::ring::PairId;
+use super::{Backlog, LaneId, Ready};
+use crate::tasks::record::compact::{CompactId, Moment};
+
+/// A task that comes next for some groups of workers.
+#[derive(Debug)]
+pub(crate) struct Candidate {
+    pub(crate) lane: LaneId,
+    /// Those groups, in ascending order.
+    pub(crate) groups: Vec<usize>,
+    pub(crate) is_promotion: bool,
+    index: LaneIndex,
+    task: CompactId,
+}
+
+/// One of the first tasks of a lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    priority: Reverse<i32>,
+    /// The turn of the task's pair, or 0 in the order of IDs.
+    turn: u64,
+    task: CompactId,
+    pair: PairId,
+    lane: LaneIndex,
+}
+
+/// A task of a lane that has waited long enough for a promotion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct OldTask {
+    age: Age,
+    lane: LaneIndex,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Order {
+    ById,
+    ByTurn,
+}
+
+/// One pass over the backlog, in which some groups of workers choose their tasks.
+///
+/// Call [`Selection::rank`] at the start and after each change to the backlog. Each result of
+/// [`Selection::next`] must be taken, refused or skipped. No task may be added during the pass.
+#[derive(Debug, Default)]
+pub(crate) struct Selection {
+    /// The groups that have room, in ascending order.
+    free: Vec<usize>,
+    /// The open lanes that those groups can run, and those of isolated attempts, in ascending
+    /// order.
+    lanes: Vec<LaneIndex>,
+    /// The group that has received the latest task.
+    last_group: Option<usize>,
+    /// The overdue tasks, longest wait first, and how many of them have been visited.
+    overdue: Vec<OldTask>,
+    overdue_visited: usize,
+    /// The tasks that still lack assignments to be overdue. No younger task is promoted before
+    /// them.
+    nearly_overdue: Vec<OldTask>,
+    /// The entries in each [`Order`].
+    heaps: [BinaryHeap<Reverse<Entry>>; 2],
+    /// The entries that have a fairness key.
+    keyed: Vec<Entry>,
+    /// The lanes and the retries that are out of the question for a group.
+    refused_lanes: FxHashSet<(LaneIndex, usize)>,
+    refused_tasks: FxHashSet<(CompactId, usize)>,
+}
+
+impl Selection {
+    /// Starts a pass for the `free` groups, which must be in ascending order.
+    pub(crate) fn begin(&mut self, backlog: &Backlog, free: Vec<usize>) {
+        backlog.lanes.list_open(&free, &mut self.lanes);
+        self.free = free;
+        self.last_group = None;
+        self.refused_lanes.clear();
+        self.refused_tasks.clear();
+    }
+
+    /// Continues with fewer groups.
+    pub(crate) fn narrow(&mut self, backlog: &Backlog, free: Vec<usize>) {
+        if free != self.free {
+            self.lanes.retain(|index| {
+                backlog.lanes.get(*index).is_some_and(|lane| {
+                    lane.id.is_isolated() || free.iter().any(|group| lane.runs_on(*group))
+                })
+            });
+            self.free = free;
+        }
+    }
+
+    /// Ranks the first tasks of the lanes. A lane for which `may_start` is `false` leaves the pass.
+    pub(crate) fn rank(
+        &mut self,
+        backlog: &mut Backlog,
+        may_start: impl Fn(&LaneId) -> bool,
+        now: Instant,
+    ) {
+        let Backlog { lanes, ring, slots, .. } = backlog;
+        let now = Moment::from(now);
+        let [by_id, by_turn] = &mut self.heaps;
+        by_id.clear();
+        by_turn.clear();
+        self.keyed.clear();
+        self.overdue.clear();
+        self.overdue_visited = 0;
+        self.nearly_overdue.clear();
+        self.lanes.retain(|&index| {
+            let Some(lane) = lanes.get_mut(index) else { return false };
+            let Some(age) = lane.age() else { return false };
+            if !may_start(&lane.id) {
+                // The lane has lost the last place of its function's limit to another group.
+                if self.last_group.is_some_and(|group| !lane.runs_on(group)) {
+                    lane.count_assignment(false);
+                }
+                return false;
+            }
+            let is_fair = lane.id.is_fair;
+            for &Rank { place, task } in lane.first(ring) {
+                let entry = Entry {
+                    priority: place.priority,
+                    turn: 0,
+                    task,
+                    pair: place.pair,
+                    lane: index,
+                };
+                if is_fair {
+                    self.keyed.push(entry);
+                } else {
+                    by_id.push(Reverse(entry));
+                }
+            }
+            if age.allows_promotion(now) {
+                let count = lane.count.total;
+                for waiter in lane.longest_waiting(slots) {
+                    let task = OldTask { age: waiter.age, lane: index };
+                    if count < waiter.overdue_at || !waiter.age.allows_promotion(now) {
+                        self.nearly_overdue.push(task);
+                        break;
+                    }
+                    self.overdue.push(task);
+                }
+            }
+            true
+        });
+        self.overdue.sort_unstable();
+        if !self.keyed.is_empty() {
+            for entry in by_id.iter().map(|Reverse(entry)| entry).chain(&self.keyed) {
+                by_turn.push(Reverse(Entry { turn: ring.place(entry.pair).turn, ..*entry }));
+            }
+        }
+    }
+
+    /// Returns the next task that a group chooses.
+    pub(crate) fn next(&mut self, backlog: &Backlog) -> Option<Candidate> {
+        let Backlog { lanes, ring, .. } = backlog;
+        let candidate = |index: LaneIndex, task, groups, is_promotion| {
+            let lane = Arc::clone(&lanes[index].id);
+            Some(Candidate { lane, groups, is_promotion, index, task })
+        };
+        while let Some(&OldTask { age, lane }) = self.overdue.get(self.overdue_visited) {
+            self.overdue_visited += 1;
+            let groups = self.groups_for(lanes, lane, age.task, |group| {
+                let mut others = self.nearly_overdue.iter();
+                !others.any(|other| other.age < age && lanes[other.lane].runs_on(group))
+            });
+            if !groups.is_empty() {
+                return candidate(lane, age.task, groups, true);
+            }
+        }
+        let (entry, groups) = match (self.peek(Order::ById, lanes), self.peek(Order::ByTurn, lanes))
+        {
+            // Groups that follow different orders can compete for a limit, so the ring decides.
+            (Some((oldest, mut groups)), Some((in_turn, others))) => {
+                if oldest.task == in_turn.task {
+                    groups.extend(&others);
+                    groups.sort_unstable();
+                }
+                let oldest = Entry { turn: ring.place(oldest.pair).turn, ..oldest };
+                if oldest <= in_turn { (oldest, groups) } else { (in_turn, others) }
+            }
+            (oldest, in_turn) => oldest.or(in_turn)?,
+        };
+        candidate(entry.lane, entry.task, groups, false)
+    }
+
+    /// Returns the first entry of the groups that follow `order` at its priority, and those groups.
+    fn peek(&mut self, order: Order, lanes: &Lanes) -> Option<(Entry, Vec<usize>)> {
+        loop {
+            let Reverse(entry) = *self.heaps[order as usize].peek()?;
+            let groups = self.groups_for(lanes, entry.lane, entry.task, |group| {
+                let mut keyed = self.keyed.iter().filter(|other| other.priority == entry.priority);
+                keyed.any(|other| lanes[other.lane].runs_on(group)) == (order == Order::ByTurn)
+            });
+            if !groups.is_empty() {
+                return Some((entry, groups));
+            }
+            self.heaps[order as usize].pop();
+        }
+    }
+
+    /// Returns the free groups that can still receive a task, and for which it `is_next`.
+    fn groups_for(
+        &self,
+        lanes: &Lanes,
+        index: LaneIndex,
+        task: CompactId,
+        is_next: impl Fn(usize) -> bool,
+    ) -> Vec<usize> {
+        let lane = &lanes[index];
+        // An isolated attempt reserves a worker even if none has room.
+        let reserves = lane.id.is_isolated() && !self.free.iter().any(|group| lane.runs_on(*group));
+        let mut groups = Vec::new();
+        for &group in if reserves { &lane.groups } else { &self.free } {
+            if lane.runs_on(group)
+                && !self.refused_lanes.contains(&(index, group))
+                && !self.refused_tasks.contains(&(task, group))
+                && is_next(group)
+            {
+                groups.push(group);
+            }
+        }
+        groups
+    }
+
+    /// Notes that no worker of the candidate's groups may receive it now. Each retry avoids
+    /// different workers, but any other task stands for its whole lane.
+    pub(crate) fn refuse(&mut self, candidate: &Candidate) {
+        for &group in &candidate.groups {
+            if candidate.lane.lookahead() > 1 {
+                self.refused_tasks.insert((candidate.task, group));
+            } else {
+                self.refused_lanes.insert((candidate.index, group));
+            }
+        }
+    }
+
+    /// Offers no further task of the candidate's lane to any group.
+    pub(crate) fn skip_lane(&mut self, candidate: &Candidate) {
+        let groups = self.free.iter().chain(&candidate.groups);
+        self.refused_lanes.extend(groups.map(|group| (candidate.index, *group)));
+    }
+
+    /// Lets the other lanes continue while the candidate's record is read.
+    pub(crate) fn await_record(&mut self, candidate: &Candidate) {
+        // Only the first overdue retry is sure to be read, so the others must not block their lane.
+        if candidate.is_promotion {
+            self.refuse(candidate);
+        } else {
+            self.skip_lane(candidate);
+        }
+    }
+
+    /// Takes the latest candidate, whose record must be cached, for a worker of `group`. The
+    /// backlog keeps tracking the task until [`Backlog::remove`] is called.
+    pub(crate) fn take(
+        &mut self,
+        backlog: &mut Backlog,
+        candidate: &Candidate,
+        group: usize,
+    ) -> Option<Ready> {
+        self.last_group = Some(group);
+        backlog.since_promotion = (backlog.since_promotion + 1).min(PROMOTION_INTERVAL);
+        if candidate.is_promotion {
+            backlog.since_promotion = 0;
+            // A promotion must not set back an older task that could not start.
+            for older in &self.overdue[..self.overdue_visited] {
+                if backlog.lanes[older.lane].runs_on(group) {
+                    backlog.metadata_mut(older.age.task)?.stays_overdue = true;
+                }
+            }
+        }
+        for index in &self.lanes {
+            let lane = &mut backlog.lanes[*index];
+            if lane.runs_on(group) {
+                lane.count_assignment(candidate.is_promotion);
+            }
+        }
+        let metadata = backlog.metadata_mut(candidate.task)?.leave();
+        backlog.count_within_limit(&metadata, group, &self.lanes);
+        backlog.ring.move_to_back(metadata.pair?);
+        backlog.leave_lane(candidate.index, candidate.task, &metadata)
+    }
+}
+
+impl Backlog {
+    /// Returns a candidate's record if it is cached, and how long the task has been due since it
+    /// last entered the queue.
+    ///
+    /// The time is `Duration::MAX` if a retry must stop waiting for a better worker: once half of
+    /// its start deadline has passed, or if it would lose the last place of its limit to a later
+    /// task.
+    pub(crate) fn record(&self, candidate: &Candidate, now: Instant) -> Option<(&Ready, Duration)> {
+        let ready = self.lanes[candidate.index].records.get(candidate.task)?;
+        let metadata = self.metadata(candidate.task)?;
+        let now = Moment::from(now);
+        let waited = now.since(metadata.queued);
+        let is_urgent = metadata.expires.since(now) <= waited
+            || (candidate.lane.is_retry()
+                && self.competes_for_last_place(candidate.index, metadata));
+        Some((ready, if is_urgent { Duration::MAX } else { waited }))
+    }
+
+    /// Returns all groups that can run a candidate, in ascending order.
+    pub(crate) fn capable_groups(&self, candidate: &Candidate) -> &[usize] {
+        &self.lanes[candidate.index].groups
+    }
+
+    pub(crate) fn limit_key(&self, candidate: &Candidate) -> Option<&str> {
+        Some(&self.metadata(candidate.task)?.profile.limit.as_ref()?.key)
+    }
+
+    /// Replaces a new task with the one that comes up to `skip` places later in its lane, as far as
+    /// those are cached and have the same priority. A promoted task is never replaced.
+    pub(crate) fn skip_ahead(&mut self, candidate: &mut Candidate, skip: usize) {
+        if skip == 0 || candidate.is_promotion || candidate.lane.is_retry() {
+            return;
+        }
+        let lane = &mut self.lanes[candidate.index];
+        let upcoming = lane.upcoming(skip + 1, &self.ring);
+        for Rank { place, task } in &upcoming {
+            if place.priority != upcoming[0].place.priority || lane.records.get(*task).is_none() {
+                break;
+            }
+            candidate.task = *task;
+        }
+    }
+
+    /// Restarts the wait of a promoted task that was declined, so that it does not block its lane.
+    pub(crate) fn demote(&mut self, candidate: &Candidate, now: Instant) {
+        let Candidate { index, task, .. } = *candidate;
+        let Some(metadata) = self.metadata_mut(task) else { return };
+        let before = metadata.clone();
+        metadata.since = now.into();
+        metadata.stays_overdue = false;
+        let id = self.limit_keys.queue_for(index, &before);
+        self.lanes.change(index, id, |queue, _| {
+            queue.ages.remove(Age { since: before.since, task });
+            queue.ages.add(Age { since: now.into(), task });
+        });
+        // Otherwise, a strategy would be asked about every task that has waited long.
+        self.lanes[index].count_assignment(true);
+    }
+}

@@ -1,0 +1,182 @@
+//! The rule that orders the jobs, as scans of a list. It shares no code with the backlog.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A job that is due.
+#[derive(Clone, Debug)]
+pub(super) struct Job {
+    pub(super) id: u32,
+    pub(super) pair: Pair,
+    /// The position of the job's limit in [`State::limits`].
+    pub(super) limit: Option<usize>,
+    pub(super) failed_on: Option<String>,
+    /// The time at which the job last became due.
+    pub(super) due: Instant,
+    /// The start of its wait, which is earlier if a worker has returned it.
+    pub(super) since: Instant,
+    /// The number of assignments that count towards its promotion.
+    pub(super) passed: u32,
+    /// Whether a younger job was promoted in its place.
+    pub(super) stays_overdue: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Pair {
+    pub(super) priority: i32,
+    pub(super) task: usize,
+    pub(super) key: Option<u8>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Worker {
+    pub(super) id: String,
+    pub(super) tasks: Vec<usize>,
+    /// The number of further jobs that the worker can start or prefetch.
+    pub(super) room: u32,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Limit {
+    pub(super) key: String,
+    pub(super) room: u32,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct State {
+    pub(super) now: Instant,
+    pub(super) jobs: Vec<Job>,
+    pub(super) ring: Vec<Pair>,
+    pub(super) workers: Vec<Worker>,
+    pub(super) limits: Vec<Limit>,
+    /// The room that an operator's pause or limit leaves to each task.
+    pub(super) task_room: Vec<u32>,
+}
+
+/// The order.
+impl State {
+    /// Returns the job that a free slot of `worker` takes, and whether that is a promotion.
+    pub(super) fn next(&self, worker: &Worker) -> Option<(&Job, bool)> {
+        let mut jobs: Vec<_> =
+            self.jobs.iter().filter(|job| self.is_eligible(job, worker)).collect();
+        jobs.sort_by_key(|job| (job.since, job.id));
+        let mut overdue = jobs.iter().take_while(|job| self.is_overdue(job));
+        if let Some(job) = overdue.find(|job| !self.avoids(job, worker)) {
+            return Some((job, true));
+        }
+        let has_keys = |priority| {
+            jobs.iter().any(|job| job.pair.priority == priority && job.pair.key.is_some())
+        };
+        let willing = jobs.iter().filter(|job| !self.avoids(job, worker));
+        let first = willing.min_by_key(|job| self.rank(job, has_keys(job.pair.priority)))?;
+        Some((first, false))
+    }
+
+    fn rank(&self, job: &Job, takes_turns: bool) -> (Reverse<i32>, Option<usize>, u32) {
+        let turn = self.ring.iter().position(|pair| *pair == job.pair);
+        (Reverse(job.pair.priority), turn.filter(|_| takes_turns), job.id)
+    }
+
+    fn is_overdue(&self, job: &Job) -> bool {
+        job.stays_overdue || (job.passed >= 16 && self.now - job.since >= Duration::from_secs(10))
+    }
+
+    pub(super) fn add(&mut self, job: Job) {
+        if !self.ring.contains(&job.pair) {
+            self.ring.push(job.pair);
+        }
+        self.jobs.push(job);
+    }
+
+    pub(super) fn remove(&mut self, id: u32) {
+        self.jobs.retain(|job| job.id != id);
+        self.ring.retain(|pair| self.jobs.iter().any(|job| job.pair == *pair));
+    }
+
+    pub(super) fn assign(&mut self, chosen: &Job, worker: usize, is_promotion: bool) {
+        let before = self.clone();
+        for job in &mut self.jobs {
+            let was_eligible = before.is_eligible(job, &before.workers[worker]);
+            if was_eligible && is_promotion {
+                job.stays_overdue |= (job.since, job.id) < (chosen.since, chosen.id);
+                job.passed = 0;
+            } else if was_eligible || before.loses_limit_to(job, chosen) {
+                job.passed += 1;
+            }
+        }
+        self.ring.retain(|pair| *pair != chosen.pair);
+        self.ring.push(chosen.pair);
+        self.remove(chosen.id);
+        self.workers[worker].room -= 1;
+        self.task_room[chosen.pair.task] -= 1;
+        for limit in &mut self.limits {
+            if before.limit_key(chosen) == Some(&limit.key) {
+                limit.room = limit.room.saturating_sub(1);
+            }
+        }
+    }
+}
+
+/// Eligibility.
+impl State {
+    fn is_eligible(&self, job: &Job, worker: &Worker) -> bool {
+        worker.tasks.contains(&job.pair.task)
+            && self.task_room[job.pair.task] > 0
+            && !self.waits_for_limit(job)
+    }
+
+    fn limit_key(&self, job: &Job) -> Option<&String> {
+        Some(&self.limits[job.limit?].key)
+    }
+
+    fn room(&self, job: &Job) -> u32 {
+        job.limit.map_or(u32::MAX, |limit| self.limits[limit].room)
+    }
+
+    /// Returns the jobs with the task and the limit key of `job`, including itself.
+    fn sharing_limit(&self, job: &Job) -> impl Iterator<Item = &Job> {
+        self.jobs.iter().filter(move |other| {
+            other.pair.task == job.pair.task && self.limit_key(other) == self.limit_key(job)
+        })
+    }
+
+    /// Returns the jobs that a limit holds back or releases together with `job`.
+    fn alike(&self, job: &Job) -> impl Iterator<Item = &Job> {
+        let kind = |job: &Job| (job.limit, job.pair.key.is_some(), job.failed_on.is_some());
+        self.sharing_limit(job).filter(move |other| kind(other) == kind(job))
+    }
+
+    /// Returns `true` if the job's limit is full, or that of an earlier job with its limit key.
+    fn waits_for_limit(&self, job: &Job) -> bool {
+        let is_earlier = |blocked: &Job| {
+            let longest = self.alike(blocked).min_by_key(|other| (other.since, other.id));
+            longest.is_some_and(|longest| self.is_overdue(longest))
+                || self.alike(job).all(|other| self.rank(blocked, true) < self.rank(other, true))
+        };
+        let mut blocked = self.sharing_limit(job).filter(|other| self.room(other) == 0);
+        job.limit.is_some() && (self.room(job) == 0 || blocked.any(is_earlier))
+    }
+
+    /// Returns `true` if `chosen` passes `job` within their limit key, on whichever worker.
+    fn loses_limit_to(&self, job: &Job, chosen: &Job) -> bool {
+        if job.limit.is_none() || self.limit_key(job) != self.limit_key(chosen) {
+            return false;
+        }
+        if self.waits_for_limit(job) {
+            return job.pair.task == chosen.pair.task;
+        }
+        let could_start = |worker: &Worker| worker.room > 0 && self.is_eligible(job, worker);
+        self.room(job) == 1 && self.workers.iter().any(could_start)
+    }
+
+    /// Returns `true` if `job` is a retry that waits for another worker.
+    fn avoids(&self, job: &Job, worker: &Worker) -> bool {
+        let capable = self.workers.iter().filter(|other| other.tasks.contains(&job.pair.task));
+        job.failed_on.as_ref() == Some(&worker.id)
+            && capable.count() > 1
+            && self.now - job.due < Duration::from_secs(30)
+            && !(self.room(job) == 1 && self.sharing_limit(job).count() > 1)
+    }
+}
