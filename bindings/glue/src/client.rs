@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use pinfold_client as core;
 use pinfold_client::SessionState;
-use pinfold_client::internal::{ReplacedWatches, Watcher, submit_with_watcher};
+use pinfold_client::internal::{ReplacedWatches, Watcher, bind_write, submit_with_watcher};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -168,9 +168,17 @@ impl Client {
 
     /// Records that the caller of a request has stopped waiting for it. The request stays pending,
     /// but a write is no longer sent in a later session.
+    ///
+    /// The caller may have been cancelled for an unrelated reason, so an election counts this as a
+    /// request's timeout only if no server is responding.
     pub fn report_timeout(&self, ticket: Ticket) {
-        if self.0.owner.is_here() {
+        if !self.0.owner.is_here() {
+            return;
+        }
+        if self.0.recipes.is_stalled() {
             self.0.recipes.report_timeout(ticket);
+        } else {
+            bind_write(&self.0.session, ticket);
         }
     }
 
@@ -180,11 +188,14 @@ impl Client {
     /// released. If the operation was just about to finish, it completes normally instead.
     ///
     /// Returns `false` if the operation has already completed, or if it is a plain session request,
-    /// which cannot be cancelled. [`Client::report_timeout`] then applies.
+    /// which cannot be cancelled. Such a request counts as timed out.
     pub fn cancel(&self, ticket: Ticket) -> bool {
-        let is_cancelled = self.0.owner.is_here() && self.0.recipes.cancel(ticket);
+        if !self.0.owner.is_here() {
+            return false;
+        }
+        let is_cancelled = self.0.recipes.cancel(ticket);
         if !is_cancelled {
-            self.report_timeout(ticket);
+            self.0.recipes.report_timeout(ticket);
         }
         is_cancelled
     }
@@ -574,7 +585,7 @@ impl Call {
         result
     }
 
-    /// Calls [`Client::report_timeout`], unless the operation may have waited for other clients.
+    /// Records that the operation has timed out, unless it may have waited for other clients.
     pub fn report_timeout(&self) {
         if self.owner.is_here() && (self.is_single_request || self.recipes.is_stalled()) {
             self.recipes.report_timeout(self.ticket);

@@ -224,7 +224,7 @@ impl Recipes {
         lock(&self.pending).get_mut(&ticket).is_some_and(Pending::cancel)
     }
 
-    /// Implements [`crate::Client::report_timeout`].
+    /// Records that a request has timed out, and keeps a write from moving to a later session.
     pub(crate) fn report_timeout(&self, ticket: u64) {
         self.last_timed_out.fetch_max(ticket, Ordering::Relaxed);
         bind_write(&self.session, ticket);

@@ -306,6 +306,21 @@ async def test_a_request_that_times_out_ends_only_the_term(
         await eventually(lambda: "the work failed with TIMEOUT" in caplog.text)
 
 
+async def test_a_cancelled_request_does_not_hide_another_timeout(hosts: str) -> None:
+    terms: list[Any] = []
+
+    async def work(term: Any) -> None:
+        terms.append(term)
+        # A server that stalls on a busy machine may rightly end a term.
+        if len(terms) < 5:
+            client.exists("/").cancel()
+            raise TimeoutError("the database")
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        with pytest.raises(TimeoutError, match="the database"):
+            await pinfold.asyncio.LeaderElection(client, "/election").run(work)
+
+
 def test_aborted_io_is_absorbed_only_after_a_loss(rival: pinfold.Client) -> None:
     terms: list[pinfold.Term] = []
 
