@@ -737,9 +737,9 @@ typedef void (*pinfold_watch_fn)(void *user_data, const pinfold_watch_event_t *e
  *
  * A read replaces the one-shot watch that has the same `callback` and `user_data`, path and kind
  * (data or children), so a change causes one call. Only the newest watch ID stays valid. `destroy`
- * still runs once for each read: for the replaced watch, it runs when the new read completes, on
- * the calling thread of a blocking form. Shared `user_data` therefore needs a reference count, or
- * no `destroy`.
+ * still runs once for each read, so shared `user_data` needs a reference count, or no `destroy`.
+ * For the replaced watch, it runs when the new read completes. If that read is blocking and has
+ * the same `destroy`, it runs when the new watch ends instead.
  */
 typedef struct pinfold_watcher_t {
     /** The function to call for each event. Must not be NULL. */

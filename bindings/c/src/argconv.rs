@@ -17,6 +17,7 @@ use crate::kinds::{
 use bytes::Bytes;
 use pinfold_glue::{Acl, Argument};
 use std::ffi::{CStr, c_char, c_void};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The largest length or count that the protocol can express. A larger one is usually a negative
 /// number that was converted to an unsigned type.
@@ -497,6 +498,8 @@ pub(crate) fn credentials(options: &pinfold_client_options_t) -> Result<Argument
 pub(crate) struct UserData {
     pointer: *mut c_void,
     destroy: pinfold_destroy_fn,
+    /// The number of times that the application has passed the pointer, and expects `destroy`.
+    references: AtomicUsize,
 }
 
 // Safety: the application is responsible for making `user_data` thread-safe. The header documents
@@ -510,7 +513,17 @@ unsafe impl Sync for UserData {}
 
 impl UserData {
     pub(crate) fn new(pointer: *mut c_void, destroy: pinfold_destroy_fn) -> UserData {
-        UserData { pointer, destroy }
+        UserData { pointer, destroy, references: AtomicUsize::new(1) }
+    }
+
+    /// Takes over the destruction of `other`, if it has the same pointer and destroy function.
+    pub(crate) fn absorb(&self, other: &UserData) {
+        let identity =
+            |data: &UserData| (data.pointer, data.destroy.map(|destroy| destroy as Word));
+        if identity(self) == identity(other) {
+            let references = other.references.swap(0, Ordering::Relaxed);
+            self.references.fetch_add(references, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn pointer(&self) -> *mut c_void {
@@ -525,10 +538,11 @@ impl UserData {
 
 impl Drop for UserData {
     fn drop(&mut self) {
-        if let Some(destroy) = self.destroy
-            && let Err(failure) = self.call(destroy as Word, [std::ptr::null(); 3])
-        {
-            failure.report();
+        let Some(destroy) = self.destroy else { return };
+        for _ in 0..self.references.load(Ordering::Relaxed) {
+            if let Err(failure) = self.call(destroy as Word, [std::ptr::null(); 3]) {
+                failure.report();
+            }
         }
     }
 }

@@ -395,6 +395,23 @@ impl Tables {
         Retired { watchers, ..Retired::default() }
     }
 
+    /// Removes the watchers that `replaced` returns, and leaves the destruction of their
+    /// `user_data` to `successor`. Does nothing if that watch has ended.
+    pub(crate) fn merge_watchers(
+        &mut self,
+        successor: u64,
+        replaced: impl FnOnce() -> Vec<u64>,
+    ) -> Retired {
+        if !self.watchers.contains_key(&successor) {
+            return Retired::default();
+        }
+        let retired = self.remove_watchers(&replaced());
+        for watcher in &retired.watchers {
+            self.watchers[&successor].user_data.absorb(&watcher.user_data);
+        }
+        retired
+    }
+
     /// Returns a latch that opens when the callback or the operation `id` has ended.
     pub(crate) fn add_waiter(&mut self, id: u64) -> Arc<Latch> {
         let (latch, opener) = Latch::new();

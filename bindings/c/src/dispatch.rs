@@ -183,17 +183,35 @@ impl Client {
     /// without invoking it.
     fn complete(&self, ticket: u64, error: Option<i32>) -> Option<Completion> {
         let mut retired = lock(&self.tables).complete(ticket, error);
-        self.destroy_replaced_watchers(ticket);
         retired.completion.take()
     }
 
     /// Destroys the `user_data` of the equal watchers that the watch `successor` has replaced.
     fn destroy_replaced_watchers(&self, successor: u64) {
-        let replaced = self.glue.take_replaced_watches(Some(successor));
+        let replaced = self.take_replaced_watches(successor);
         if !replaced.is_empty() {
             let retired = lock(&self.tables).remove_watchers(&replaced);
             drop(retired);
         }
+    }
+
+    /// Makes the watch `successor` destroy the `user_data` of those that it has replaced. The
+    /// caller of a blocking read may hold a mutex that the destroy function needs.
+    fn merge_replaced_watchers(&self, successor: u64) {
+        let replaced = || self.take_replaced_watches(successor);
+        let retired = lock(&self.tables).merge_watchers(successor, replaced);
+        drop(retired);
+    }
+
+    /// Returns the watches that `successor` has replaced, and those that they have replaced.
+    fn take_replaced_watches(&self, successor: u64) -> Vec<u64> {
+        let mut unvisited = self.glue.take_replaced_watches(Some(successor));
+        let mut replaced = Vec::new();
+        while let Some(watch) = unvisited.pop() {
+            unvisited.extend(self.glue.take_replaced_watches(Some(watch)));
+            replaced.push(watch);
+        }
+        replaced
     }
 
     /// Submits the registered operation `ticket`, and blocks until it completes.
@@ -219,6 +237,7 @@ impl Client {
         // inbox later. A recipe operation is cancelled instead.
         if is_recipe || code != Some(TIMEOUT) {
             self.complete(ticket, code);
+            self.merge_replaced_watchers(ticket);
         }
         result.map_err(|error| {
             if !yields_to_loss || error.code != TIMEOUT {
@@ -378,6 +397,7 @@ impl Client {
                     return result.map_or(Ok(()), |state| self.deliver_state(request.watch, state));
                 }
                 let completion = self.complete(ticket, result.as_ref().err().map(|it| it.code));
+                self.destroy_replaced_watchers(ticket);
                 let Some(completion) = completion.filter(Completion::has_callback) else {
                     return Ok(());
                 };
