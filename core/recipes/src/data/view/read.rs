@@ -1,8 +1,9 @@
 //! Reads the data or the children of a znode, and sets a one-shot watch on them.
 //!
 //! Usually, one request does both. The size of its reply is unknown, so a session sends only a few
-//! such requests at once. If more znodes change, their watches fetch the stat first, and then wait
-//! until the connection has room. The replies would otherwise delay the session's heartbeats.
+//! such requests at once. Further listings wait for their turn. Further reads of data fetch the
+//! stat first, and then wait until the connection has room. The replies would otherwise delay the
+//! session's heartbeats.
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error, Stat, Watch};
@@ -11,12 +12,12 @@ use tokio::sync::Semaphore;
 use crate::base::bulk;
 use crate::base::znode::none_if_missing;
 
-/// The expected bytes that a session has in flight for direct reads, and for measured listings.
+/// The expected bytes that a session has in flight for direct reads, and for listings.
 const BUDGET_BYTES: u32 = 512 << 10;
 /// The least size to expect of a direct read, because the znode may have grown.
 const MIN_DIRECT_BYTES: usize = 64 << 10;
-/// The size to expect of one name in a listing.
-const NAME_BYTES: usize = 64;
+/// The least size to expect of a listing, which grows more gradually than data.
+const MIN_LISTING_BYTES: usize = 4 << 10;
 
 /// The room for the reads of a session's views. A permit stands for one byte.
 struct Budgets {
@@ -96,34 +97,48 @@ impl Part {
         path: &str,
         previous_bytes: usize,
     ) -> Result<Reading, Error> {
+        match self {
+            Part::Data => Part::read_data(client, path, previous_bytes).await,
+            Part::Names => Part::read_names(client, path, previous_bytes).await,
+        }
+    }
+
+    async fn read_data(
+        client: &Client,
+        path: &str,
+        previous_bytes: usize,
+    ) -> Result<Reading, Error> {
         let budgets = client.session_local::<Budgets>();
         let expected = permits(previous_bytes.max(MIN_DIRECT_BYTES));
         if let Ok(_room) = budgets.direct.try_acquire_many(expected)
-            && let Some(reading) = none_if_missing(self.read_directly(client, path).await)?
+            && let Some(reading) = none_if_missing(Part::Data.read_directly(client, path).await)?
         {
             return Ok(reading);
         }
         loop {
             let (stat, watch) = client.exists_watch(path).await?;
             let Some(stat) = stat else { return Ok(Reading { content: None, watch }) };
-            let reading = match self {
-                Part::Data => {
-                    let read = bulk::get_sized(client, path, &stat).await;
-                    read.map(|(data, stat)| Reading {
-                        content: Some(Content::of_data(data, stat)),
-                        watch,
-                    })
-                }
-                Part::Names => {
-                    drop(watch);
-                    let count = usize::try_from(stat.num_children).unwrap_or(0);
-                    let expected = permits(previous_bytes.max(count.saturating_mul(NAME_BYTES)));
-                    let _room = budgets.listings.acquire_many(expected).await;
-                    self.read_directly(client, path).await
-                }
-            };
-            if let Some(reading) = none_if_missing(reading)? {
+            let read = bulk::get_sized(client, path, &stat).await;
+            if let Some((data, stat)) = none_if_missing(read)? {
+                return Ok(Reading { content: Some(Content::of_data(data, stat)), watch });
+            }
+        }
+    }
+
+    async fn read_names(
+        client: &Client,
+        path: &str,
+        previous_bytes: usize,
+    ) -> Result<Reading, Error> {
+        let budgets = client.session_local::<Budgets>();
+        let expected = permits(previous_bytes.max(MIN_LISTING_BYTES));
+        let _room = budgets.listings.acquire_many(expected).await;
+        loop {
+            if let Some(reading) = none_if_missing(Part::Names.read_directly(client, path).await)? {
                 return Ok(reading);
+            }
+            if let (None, watch) = client.exists_watch(path).await? {
+                return Ok(Reading { content: None, watch });
             }
         }
     }
