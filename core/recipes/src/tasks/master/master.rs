@@ -315,7 +315,9 @@ impl Candidacy {
             Ok(creator) => creator.attach(&self.client),
             Err(error) => return TermEnd::Failed(error),
         };
-        let queue = LockQueue::new(client, &self.layout.master(), MASTER);
+        let mut queue = LockQueue::new(client, &self.layout.master(), MASTER);
+        // This election protects none of the application's own data.
+        queue.binds_writes = false;
         let election = LeaderElection::from_queue(queue);
         let data = Bytes::from(self.options.id.clone());
         let campaign = || election.campaign(data.clone());

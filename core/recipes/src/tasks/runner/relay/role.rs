@@ -61,7 +61,10 @@ pub(super) async fn campaign(
         let elected = async {
             let creator = layout.creator(&client.living()).await?;
             let candidacy = candidacy.get_or_insert_with(|| {
-                let election = LeaderElection::new(creator.attach(&client), &layout.relays(table));
+                let mut election =
+                    LeaderElection::new(creator.attach(&client), &layout.relays(table));
+                // This election protects none of the application's own data.
+                election.queue.binds_writes = false;
                 terms(&election, "".into(), OnExpiredClient::Lead)
             });
             candidacy.next().await
