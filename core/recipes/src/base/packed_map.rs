@@ -50,6 +50,16 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
         self.chunks.range(index..).flatten().skip(at).map(|(key, _)| *key)
     }
 
+    /// Returns the greatest key below `key`.
+    pub(crate) fn key_before(&self, key: K) -> Option<K> {
+        let (Ok((index, at)) | Err((index, at))) = self.search(key);
+        let entry = match at.checked_sub(1) {
+            Some(previous) => self.chunks[index].get(previous),
+            None => self.chunks[index.checked_sub(1)?].back(),
+        };
+        entry.map(|(key, _)| *key)
+    }
+
     pub(crate) fn first(&self) -> Option<&(K, V)> {
         self.chunks.front()?.front()
     }

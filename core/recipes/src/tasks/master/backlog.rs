@@ -357,6 +357,9 @@ impl Backlog {
             });
             let metadata = metadata.clone();
             self.watch_start_deadline(task, &metadata);
+            if metadata.profile.limit.is_some() {
+                self.align_wait(lane, id, place.pair, task);
+            }
         }
         match ready.filter(|ready| ready.omitted == 0) {
             Some(ready) => self.cache(lane, task, ready),

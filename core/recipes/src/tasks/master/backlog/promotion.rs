@@ -6,8 +6,10 @@
 
 use std::time::Duration;
 
-use super::Metadata;
-use super::queue::Queue;
+use super::lanes::LaneIndex;
+use super::queue::{Queue, QueueId};
+use super::ring::PairId;
+use super::{Backlog, Metadata};
 use crate::tasks::record::compact::{CompactId, Moment};
 
 /// The number of assignments that must pass a task before it is promoted.
@@ -57,6 +59,33 @@ impl Count {
         let since_entry = (self.total as u32).wrapping_sub(metadata.count_at_entry);
         let passed = u64::from(since_entry).min(self.total - self.restarted_at);
         u64::from(PROMOTION_INTERVAL).saturating_sub(passed)
+    }
+}
+
+impl Backlog {
+    /// Fits the wait of a task that has entered a limited queue between those of its neighbors.
+    ///
+    /// Waits are estimates. Unless they follow the IDs, a promotion reorders the tasks of a key.
+    pub(super) fn align_wait(
+        &mut self,
+        lane: LaneIndex,
+        id: QueueId,
+        pair: PairId,
+        task: CompactId,
+    ) {
+        let neighbors = self.lanes[lane].queue(id).neighbors(pair, task);
+        let [earliest, latest] = neighbors.map(|other| Some(self.metadata(other?)?.since));
+        let Some(metadata) = self.metadata_mut(task) else { return };
+        let estimate = metadata.since;
+        let since = earliest.map_or(estimate, |earliest| estimate.max(earliest));
+        let since = latest.map_or(since, |latest| since.min(latest));
+        if since != estimate {
+            metadata.since = since;
+            self.lanes.change(lane, id, |queue, _| {
+                queue.ages.remove(Age { since: estimate, task });
+                queue.ages.add(Age { since, task });
+            });
+        }
     }
 }
 

@@ -49,6 +49,14 @@ impl Queue {
         self.room > 0
     }
 
+    /// Returns the tasks before and after `task`, which is in the line of `pair`.
+    pub(super) fn neighbors(&self, pair: PairId, task: CompactId) -> [Option<CompactId>; 2] {
+        match self.shown.get(pair).or_else(|| self.unshown.get(pair)) {
+            Some(line) => [line.key_before(task), line.keys_from(task).nth(1)],
+            None => [None, None],
+        }
+    }
+
     pub(super) fn insert(&mut self, age: Age, place: Place, heads: &mut Heads) {
         self.ages.add(age);
         let Some(line) = self.shown.get_mut(place.pair) else {

@@ -107,6 +107,18 @@ fn tasks_of_a_key_run_by_priority_and_then_by_age() {
 }
 
 #[test]
+fn promotion_keeps_the_order_of_a_key() {
+    let mut scheduler = scheduler(&[("a", 9)], 0);
+    let limit = running("k", 1);
+    scheduler.add(1..=40, |ready| {
+        with(&limit)(ready);
+        ready.waited = Duration::from_millis(u64::from(ready.task.sequence() == 30));
+    });
+    scheduler.wait(MINUTE);
+    assert_eq!(scheduler.run_all(), Vec::from_iter(1..=40_u32));
+}
+
+#[test]
 fn low_priority_task_of_a_busy_key_is_promoted() {
     let (mut scheduler, limit) = (scheduler(&[("a", 9)], 0), running("k", 1));
     scheduler.add([1], with(&limit));

@@ -83,7 +83,16 @@ impl State {
         job.stays_overdue || (job.passed >= 16 && self.now - job.since >= Duration::from_secs(10))
     }
 
-    pub(super) fn add(&mut self, job: Job) {
+    pub(super) fn add(&mut self, mut job: Job) {
+        // The waits within a limit follow the IDs, so that no promotion reorders a key's jobs.
+        if job.limit.is_some() {
+            let mut since = job.since;
+            for other in self.alike(&job).filter(|other| other.pair == job.pair) {
+                since =
+                    if other.id < job.id { since.max(other.since) } else { since.min(other.since) };
+            }
+            job.since = since;
+        }
         if !self.ring.contains(&job.pair) {
             self.ring.push(job.pair);
         }
