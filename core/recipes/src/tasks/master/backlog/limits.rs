@@ -84,7 +84,12 @@ impl Backlog {
                 self.set_room(queue, 0);
             }
             for queue in &others {
-                let is_held = full.iter().any(|full| self.holds_back(full, queue, now.into()));
+                let is_held = full.iter().any(|full| self.holds_back(full, queue, now.into()))
+                    || others.iter().any(|first| {
+                        first.id != queue.id
+                            && room(&first.limit) == 1
+                            && self.keeps_last_place(first, queue)
+                    });
                 has_released |= self.set_room(queue, if is_held { 0 } else { room(&queue.limit) });
             }
         }
@@ -129,6 +134,18 @@ impl Backlog {
             self.limit_keys.changed.insert(full.limit.key.clone());
         }
         ranks[0] < ranks[1]
+    }
+
+    /// Returns `true` if `first` has a retry that needs a worker or a process to itself, and that
+    /// comes before the tasks of an `other` queue with the same key. If those could take the last
+    /// place of the limit, the retry would lose its reserved worker each time.
+    fn keeps_last_place(&mut self, first: &LimitedQueue, other: &LimitedQueue) -> bool {
+        let lane = &self.lanes[first.lane].id;
+        let runs_alone = lane.is_retry() && lane.needs_own_process;
+        if !runs_alone || lane.needs != self.lanes[other.lane].id.needs {
+            return false;
+        }
+        self.first_of(first) < self.first_of(other)
     }
 
     fn first_of(&mut self, queue: &LimitedQueue) -> Option<Rank> {

@@ -15,7 +15,7 @@ fn survivor(ready: &mut Ready) {
 }
 
 /// Makes a task a suspect on its last attempt.
-fn suspect(ready: &mut Ready) {
+pub(super) fn suspect(ready: &mut Ready) {
     survivor(ready);
     ready.head.attempt = 3;
 }

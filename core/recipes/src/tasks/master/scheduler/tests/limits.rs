@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use super::attempts::scheduler_with_offers;
+use super::attempts::{scheduler_with_offers, suspect};
 use super::*;
 use crate::tasks::master::limiter::WriteKind;
+use crate::tasks::model::isolation::ISOLATION_PATIENCE;
 use crate::tasks::model::offers::REPORT_DELAY;
 use crate::tasks::record::DeadHead;
 use crate::tasks::record::key_limit::KeyLimit;
@@ -166,6 +167,22 @@ fn key_is_shared_by_tasks_with_different_needs() {
     assert_eq!(scheduler.step(), "2a");
     scheduler.complete("a", 2);
     assert_eq!(scheduler.run_all(), [3, 4]);
+}
+
+#[test]
+fn isolated_attempt_keeps_the_last_place_of_its_key() {
+    let mut scheduler = scheduler(&[("a", 4), ("b", 4)], 2);
+    assert_eq!(scheduler.step(), "1a 2b");
+    let limit = running("k", 1);
+    scheduler.add([3], |ready| {
+        with(&limit)(ready);
+        suspect(ready);
+    });
+    scheduler.add([4], with(&limit));
+    scheduler.add([5], with(&running("other", 1)));
+    assert_eq!(scheduler.step(), "5b");
+    scheduler.wait(ISOLATION_PATIENCE);
+    assert_eq!(scheduler.step(), "3a");
 }
 
 #[test]
