@@ -107,6 +107,8 @@ pub(crate) struct Backlog {
     since_promotion: u32,
     /// Whether a served lane may have an evicted task.
     may_refill: bool,
+    /// The limited tasks that follow those which were taken since the last reads.
+    successors: Vec<CompactId>,
 }
 
 impl Backlog {
@@ -140,6 +142,7 @@ impl Backlog {
             budget,
             since_promotion,
             may_refill: false,
+            successors: Vec::new(),
         }
     }
 

@@ -76,6 +76,24 @@ impl Backlog {
         self.bytes = self.bytes + added - replaced;
     }
 
+    /// Notes the task after a limited one that is being taken. Its queue may now close, so the lane
+    /// would not read ahead for it, and lower priorities would overtake it when the queue opens.
+    pub(super) fn expect_successor(
+        &mut self,
+        index: LaneIndex,
+        task: CompactId,
+        metadata: &Metadata,
+    ) {
+        if self.may_refill
+            && metadata.profile.limit.is_some()
+            && let Some(pair) = metadata.pair
+        {
+            let id = self.limit_keys.queue_for(index, metadata);
+            let [_, successor] = self.lanes[index].queue(id).neighbors(pair, task);
+            self.successors.extend(successor);
+        }
+    }
+
     /// Returns the tasks to read next, with their generations, and marks them as in flight.
     ///
     /// Evicted tasks at the front of a lane come first. Unread tasks follow, as long as the
@@ -92,6 +110,15 @@ impl Backlog {
             self.may_refill = !incomplete.is_empty();
             for index in incomplete {
                 self.refill(index, share, &mut wanted);
+            }
+        }
+        for task in std::mem::take(&mut self.successors) {
+            let waiting = self.metadata(task).filter(|metadata| metadata.pair.is_some());
+            let lane = waiting.and_then(|metadata| self.lanes.served.get(&metadata.profile.lane));
+            if let Some(index) = lane.copied()
+                && self.bytes_in_flight < self.budget / 2
+            {
+                self.read_if_missing(index, task, &mut wanted);
             }
         }
         while self.reading.len() < self.window

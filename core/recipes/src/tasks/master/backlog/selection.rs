@@ -300,6 +300,7 @@ impl Selection {
         }
         let metadata = backlog.metadata_mut(candidate.task)?.leave();
         backlog.count_within_limit(&metadata, group, &self.lanes);
+        backlog.expect_successor(candidate.index, candidate.task, &metadata);
         backlog.ring.move_to_back(metadata.pair?);
         backlog.leave_lane(candidate.index, candidate.task, &metadata)
     }
