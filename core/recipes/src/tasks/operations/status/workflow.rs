@@ -1,5 +1,6 @@
 //! Reads the tasks of a workflow, and the other tasks that wait for them.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use futures::future::{join, join_all};
@@ -71,11 +72,17 @@ impl Level<'_> {
 
     /// Finds the unread tasks by their paths, for a server that would list the whole queue.
     async fn read_directly(&mut self) -> Result<(), Error> {
-        let StateReader { client, layout, .. } = self.reader;
+        let StateReader { client, .. } = self.reader;
+        // Most tasks of a level are in one place, so a sample decides where to look first.
+        let tasks: Vec<_> = self.unread.iter().cloned().collect();
+        let (sample, rest) = tasks.split_at(window(client, MAX_IN_FLIGHT).min(tasks.len()));
+        let mut places = Vec::new();
         for place in [TaskState::Waiting, TaskState::Done, TaskState::Dead] {
-            let guesses: Vec<_> =
-                self.unread.iter().map(|task| (task.clone(), (place, String::new()))).collect();
-            self.read(&mut Scan::new(client, layout, &[place]), &guesses).await?;
+            places.push((self.read_at(place, sample).await?, place));
+        }
+        places.sort_by_key(|(found, _)| Reverse(*found));
+        for (_, place) in places {
+            self.read_at(place, rest).await?;
         }
         // The rest is assigned, has moved meanwhile, or has been deleted.
         self.scan(&[TaskState::Assigned]).await?;
@@ -88,6 +95,20 @@ impl Level<'_> {
             found.extend(none_if_unreadable(outcome)?.flatten());
         }
         self.add(found).await
+    }
+
+    /// Looks in `place` for those of `tasks` that are unread, and returns how many were there.
+    async fn read_at(&mut self, place: TaskState, tasks: &[TaskId]) -> Result<usize, Error> {
+        let StateReader { client, layout, .. } = self.reader;
+        let mut guesses = Vec::new();
+        for task in tasks {
+            if self.unread.contains(task) {
+                guesses.push((task.clone(), (place, String::new())));
+            }
+        }
+        let before = self.unread.len();
+        self.read(&mut Scan::new(client, layout, &[place]), &guesses).await?;
+        Ok(before - self.unread.len())
     }
 
     async fn read(&mut self, scan: &mut Scan<'_>, tasks: &[(TaskId, Place)]) -> Result<(), Error> {
