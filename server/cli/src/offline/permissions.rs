@@ -25,6 +25,7 @@ pub(super) fn restrict_backup(source: &Path, folder: &Path) {
     } else {
         let mask = mask_for_copy(&[source], folder, getegid().as_raw());
         warn_if_group_is_excluded(mask, folder);
+        warn_if_group_gains_access(mask, source, folder);
         extend_umask(mask);
     }
 }
@@ -73,6 +74,18 @@ fn mask_for_copy(sources: &[&Path], target: &Path, group: u32) -> Mode {
 fn inherited_group(target: &Path) -> Option<u32> {
     let directory = resolve(target).metadata().ok()?;
     (directory.mode() & SET_GROUP_ID != 0).then_some(directory.gid())
+}
+
+fn warn_if_group_gains_access(mask: Mode, source: &Path, folder: &Path) {
+    let Some(group) = inherited_group(folder) else { return };
+    let is_closed = |path: &Path| denied_by(path, SEARCH, Some(group)).contains(Mode::RWXG);
+    if !mask.contains(Mode::RWXG) && resolve(source).ancestors().any(is_closed) {
+        warn(format_args!(
+            "the group of {} may read the backup, although it cannot read the source; to prevent \
+             that, run `chmod -R g-rwx` on that directory",
+            folder.display()
+        ));
+    }
 }
 
 fn warn_if_group_is_excluded(mask: Mode, target: &Path) {
