@@ -67,7 +67,9 @@ async def watches(_: Any, client: Any, count: int) -> None:
     path = (await settle(client.create("/watched"))).path
     for _ in range(0, count, BATCH):
         events: list[Any] = []
-        await run_concurrently(client, [partial(watch_once, path, events.append)] * (BATCH // 2))
+        # Equal callbacks would share one watch.
+        reads = [partial(watch_once, path, partial(events.append)) for _ in range(BATCH // 2)]
+        await run_concurrently(client, reads)
         persistent = [await settle(client.add_watch(path)) for _ in range(BATCH // 2)]
         await settle(client.set(path, b""))
         for watch in persistent:

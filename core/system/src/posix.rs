@@ -58,18 +58,6 @@ pub(crate) fn signal_handler(signal: libc::c_int) -> libc::sighandler_t {
     action.sa_sigaction
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ignored_signal_is_recognised() {
-        // Every Rust program ignores `SIGPIPE`, and no program can ignore `SIGKILL`.
-        assert!(is_signal_ignored(Signal::PIPE));
-        assert!(!is_signal_ignored(Signal::KILL));
-    }
-}
-
 /// Returns the stack size of a pthread with default attributes in bytes, or 0 if it is unknown.
 #[allow(unsafe_code, reason = "no safe wrapper reads the default attributes of a thread")]
 pub fn default_stack_size() -> usize {
@@ -109,4 +97,16 @@ pub fn flush_c_output() {
     }
     // SAFETY: `fflush` locks the stream, which exists for as long as the process does.
     unsafe { libc::fflush(stdout) };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ignored_signal_is_recognised() {
+        // Every Rust program ignores `SIGPIPE`, and no program can ignore `SIGKILL`.
+        assert!(is_signal_ignored(Signal::PIPE));
+        assert!(!is_signal_ignored(Signal::KILL));
+    }
 }

@@ -85,9 +85,11 @@ static void run_operations(pinfold_client_t *client, long count)
 /* Sets `count` watches and triggers all of them with a single write. */
 static void run_watches(pinfold_client_t *client, long count)
 {
-    pinfold_watcher_t watcher = {on_event, NULL, on_destroy};
-    for (long i = 0; i < count; i++)
+    for (long i = 0; i < count; i++) {
+        /* Watchers with the same user_data would share one watch. */
+        pinfold_watcher_t watcher = {on_event, (void *)(intptr_t)i, on_destroy};
         EXPECT_OK(pinfold_client_get(client, "/soak", &watcher, SOON, NULL));
+    }
     EXPECT_OK(pinfold_client_set(client, "/soak", "", 0, -1, SOON, NULL));
     expect_callbacks(count);
 }

@@ -159,7 +159,9 @@ async fn cancelled_task_counts_until_its_handler_returns() {
     let later = setup.submit(1, &SubmitOptions::default()).await.remove(0);
     assert_eq!(start_next_offer(&setup.worker).await.task, later);
     let status = setup.queue.status(&tasks[1]).await.expect("get the status").expect("find it");
-    assert_eq!(status.waits_for, r#"the task waits for its limit of 1 running for key "acme""#);
+    let reason = "the task waits for its limit of 1 running for key \"acme\"; a cancelled handler \
+                  has not returned on worker w";
+    assert_eq!(status.waits_for, reason);
     setup.worker.free_slot(&handler);
     assert_eq!(start_next_offer(&setup.worker).await.task, tasks[1]);
 }

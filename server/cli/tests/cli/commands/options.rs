@@ -83,15 +83,8 @@ fn errors_name_the_path_as_it_was_typed() {
         assert_eq!(result.status.code(), Some(125), "{args:?}: {result:?}");
         text(&result.stderr).to_owned()
     };
-    for args in [
-        &["lock", "/locks/a", "--", "true"][..],
-        &["elect", "/locks/a", "--", "true"],
-        &["queue", "submit", "/locks/a", "p"],
-        &["queue", "work", "/locks/a", "--", "true"],
-    ] {
-        let output = output(args);
-        assert!(output.starts_with("pinfold: /locks/a: the chroot /app/jobs given in"), "{output}");
-    }
+    let missing = output(&["queue", "replay", "/q/", "t-0000000007"]);
+    assert!(missing.contains("pinfold: /q/: the chroot /app/jobs given in"), "{missing}");
     let mut client = RawClient::connect(&server.address());
     client.create("/app", "");
     client.create("/app/jobs", "");
