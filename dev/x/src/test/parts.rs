@@ -198,6 +198,9 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")
         .options("--quick-build --seeds 4..6", "--seeds 0..1000"),
+    Part::new("sim-failover", "Simulate disks that pause, hang, slow down or are replaced")
+        .runs("sim --scenario failover")
+        .options("--quick-build --seeds 0..1", "--seeds 0..1000"),
     Part::new("frameworks", "Test Django, FastAPI, Fastify and the outbox on real databases")
         .runs("packages --debug frameworks"),
     Part::new("packages", "Install and test the packages outside of the checkout")
