@@ -154,7 +154,8 @@ impl State {
     /// Returns the jobs that a limit holds back or releases together with `job`.
     fn alike(&self, job: &Job) -> impl Iterator<Item = &Job> {
         let kind = |job: &Job| (job.limit, job.pair.key.is_some(), job.failed_on.is_some());
-        self.sharing_limit(job).filter(move |other| kind(other) == kind(job))
+        let same_task = self.jobs.iter().filter(|other| other.pair.task == job.pair.task);
+        same_task.filter(move |other| kind(other) == kind(job))
     }
 
     /// Returns `true` if the job's limit is full, or that of an earlier job with its limit key.
