@@ -258,7 +258,9 @@ impl History {
         if !connection.is_read_only {
             self.checks.sessions.on_answered(session, request.sent_ms)?;
         }
-        if header.zxid <= 0 {
+        // Before its first leader, a read-only server answers reads and sets watches at zxid 0.
+        let is_initial_read = connection.is_read_only && header.xid > 0 && header.zxid == 0;
+        if header.zxid <= 0 && !is_initial_read {
             return Ok(());
         }
         if !connection.is_read_only {
