@@ -8,6 +8,7 @@ import sys
 import threading
 import warnings
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import anyio
@@ -171,8 +172,9 @@ async def test_awaiting_in_a_second_running_loop_raises(hosts: str) -> None:
         async def use_in_other_loop() -> None:
             await client.get("/")
 
-        with pytest.raises(RuntimeError, match="different loop"):
-            await asyncio.to_thread(asyncio.run, use_in_other_loop())
+        # Block this loop, because any loop can await a reply that has already been delivered.
+        with ThreadPoolExecutor() as pool, pytest.raises(RuntimeError, match="different loop"):
+            pool.submit(asyncio.run, use_in_other_loop()).result()
         assert await client.exists("/")
 
 

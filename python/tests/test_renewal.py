@@ -12,6 +12,7 @@ import textwrap
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, ClassVar
 
 import pytest
@@ -170,12 +171,15 @@ def test_connection_and_session_changes_are_logged(records: LogCollector) -> Non
 def test_stalled_workers_and_tasks_log_a_warning(hosts: str, records: LogCollector) -> None:
     with pinfold.Client(hosts) as client, pinfold.Client(hosts) as other:
         pinfold.submit(client, "/unserved", b"")
-        with pinfold.Worker(client, "/app", "w", lambda _: None):
-            with pytest.raises(pinfold.CallTimeoutError):
-                pinfold.Worker(other, "/app", "w", lambda _: None).start(timeout=0.2)
+        namesake = pinfold.Worker(other, "/app", "w", lambda _: None)
+        with ThreadPoolExecutor() as pool, pinfold.Worker(client, "/app", "w", lambda _: None):
+            started = pool.submit(namesake.start, timeout=100)
             assert records.wait_for_record(logging.WARNING, "the name is in use by another client")
             assert records.wait_for_record(logging.WARNING, "this worker receives no tasks")
             assert records.wait_for_record(logging.WARNING, "a submitted task is still waiting")
+            assert not started.done()
+        started.result()
+        namesake.stop()
 
 
 def test_warning_about_many_results_names_the_option(hosts: str, records: LogCollector) -> None:

@@ -75,10 +75,9 @@ async fn lost_replies_do_not_duplicate_scheduled_tasks() {
     let schedules = Schedules::new(client.clone(), &root);
     schedules.add("often", &Schedule::every(100, "p")).await.expect("add the schedule");
     for _ in 0..3 {
+        proxy.cut_each(MULTI, 1).await;
         let done = due_times(&client, &root, "often").await.len();
-        proxy.cut_after(MULTI);
         waiting(&client, &root, done + 3).await;
-        assert!(proxy.was_cut());
     }
     let times = due_times(&client, &root, "often").await;
     assert!(is_complete(&times, 100), "{times:?}");
