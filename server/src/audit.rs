@@ -350,7 +350,8 @@ mod tests {
     #[test]
     fn rotated_file_is_recreated_on_the_next_write() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, moved) = (dir.path().join("audit"), dir.path().join("moved"));
+        let path = dir.path().join("audit");
+        let moved = dir.path().join("moved");
         let mut file = LogFile { path: path.clone(), open: None };
         file.write(b"1").unwrap();
         file.write(b"2").unwrap();

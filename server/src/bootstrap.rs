@@ -196,15 +196,19 @@ async fn discover(shared: &Shared, services: &Services) -> ClusterInfo {
 
 /// Verifies the files of `directory`, and restores the state from its newest snapshot.
 fn load(shared: &Shared, directory: &DataDir) -> Result<Loaded, ServerError> {
-    let (id, config, environment) = (shared.id, &shared.config, &shared.environment);
+    let id = shared.id;
+    let config = &shared.config;
+    let environment = &shared.environment;
     for marker in config.directories().flat_map(|dir| MARKERS.map(|name| dir.join(name))) {
         let _ = environment.fs.remove(&marker);
     }
     let cluster_info = ClusterInfo::read(directory)?;
     check_server_id(id, &cluster_info, &config.data_dir)?;
-    let (syncs, kept) = (shared.statistics.syncs.clone(), config.storage.retained_snapshots());
+    let syncs = shared.statistics.syncs.clone();
+    let kept = config.storage.retained_snapshots();
     let opened = DiskLog::open_in(directory, &cluster_info, environment, syncs, kept, |reader| {
-        let (index, term) = (reader.id().index, reader.id().term);
+        let index = reader.id().index;
+        let term = reader.id().term;
         let state = restore(reader, environment)?;
         environment.state(id, index, || state.digest());
         Ok((state, term))
@@ -219,7 +223,9 @@ fn assemble(
     directory: DataDir,
     Loaded { cluster_info, mut opened }: Loaded,
 ) -> Result<Recovered, ServerError> {
-    let (id, config, environment) = (shared.id, &shared.config, &shared.environment);
+    let id = shared.id;
+    let config = &shared.config;
+    let environment = &shared.environment;
     if environment.is_planted(Fault::MembersByList) {
         let known = opened.log.start()?.membership_index;
         opened.log.save_membership(known, &config.ensemble.founders())?;
@@ -228,7 +234,8 @@ fn assemble(
     *shared.state_mut() = state;
     tokio::spawn(opened.log.keep_mark_current());
     let consensus = start_consensus(&shared, opened.log)?;
-    let (cluster, connector) = (cluster_info.cluster, &acceptor.connector);
+    let cluster = cluster_info.cluster;
+    let connector = &acceptor.connector;
     let files = (&opened.snapshots, consensus.store().suspects());
     let transport = Transport::new(cluster, id, config, files, &acceptor.pipeline, connector);
     let _ = acceptor.snapshots.set(opened.snapshots.clone());
@@ -246,7 +253,8 @@ fn assemble(
 fn start_consensus(shared: &Shared, log: DiskLog) -> Result<RaftNode<DiskLog>, ServerError> {
     let is_planted = |fault| shared.environment.is_planted(fault);
     let election_ticks = shared.settings.election_timeout.div_duration_f64(CONSENSUS_TICK).ceil();
-    let (seed, election_ticks) = (shared.environment.random()?, election_ticks as usize);
+    let seed = shared.environment.random()?;
+    let election_ticks = election_ticks as usize;
     let config = NodeConfig { seed, election_ticks, ..NodeConfig::new(shared.id) };
     let mut consensus = match is_planted(Fault::StaleMembership) {
         true => RaftNode::with_saved_commit(&config, log)?,

@@ -220,7 +220,8 @@ impl Config {
 
     /// Sets the `host:port` of the client port, overriding any address from a configuration file.
     pub fn listen_on(&mut self, address: &str) {
-        (self.listen, self.listen_source) = (address.to_owned(), ListenSource::Chosen);
+        self.listen = address.to_owned();
+        self.listen_source = ListenSource::Chosen;
     }
 
     /// Applies the client address from this server's `server.N` line, as ZooKeeper does.

@@ -329,7 +329,8 @@ impl Server {
     }
 
     fn spawn_pipeline(&mut self, recovered: Recovered) -> Result<(), ServerError> {
-        let (failure, stop) = (self.failure.clone(), self.stop.clone());
+        let failure = self.failure.clone();
+        let stop = self.stop.clone();
         // The pipeline has a dedicated runtime, which only drives the pipeline's channel and
         // timers. The pipeline can therefore block without stalling other tasks.
         let runtime = RuntimeBuilder::new_current_thread().enable_time().build();

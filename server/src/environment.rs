@@ -139,7 +139,8 @@ pub(crate) struct Controls {
 
 impl Default for Environment {
     fn default() -> Environment {
-        let (fs, log) = (Arc::new(OsFileSystem), LogOptions::default());
+        let fs = Arc::new(OsFileSystem);
+        let log = LogOptions::default();
         Environment { world: None, fs, log, controls: Arc::default(), peer_runtime: None }
     }
 }

@@ -39,7 +39,8 @@ pub(crate) async fn accept(shared: Arc<Shared>, listener: Listener, kind: Listen
     loop {
         let (stream, peer) = port.accept(Some(rejected)).await;
         let auth = authentication::initial(&shared.config, peer.ip());
-        let (limits, wall_ms) = (&shared.config.limits, shared.environment.wall_ms());
+        let limits = &shared.config.limits;
+        let wall_ms = shared.environment.wall_ms();
         let Some(admitted) = shared.connections.admit(peer, auth, limits, wall_ms) else {
             rejected.add(1);
             log_rejection(&shared, peer, "maxCnxns or maxClientCnxns has been reached");

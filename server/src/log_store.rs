@@ -115,7 +115,8 @@ impl DiskLog {
     ) -> Result<Opened, StoreError> {
         let mut environment = Environment::default();
         environment.log = options;
-        let (cluster, initial_members) = (dir.cluster(), initial_members.clone());
+        let cluster = dir.cluster();
+        let initial_members = initial_members.clone();
         let cluster_info = ClusterInfo { cluster, initial_members, joined_late: false };
         DiskLog::open_in(dir, &cluster_info, &environment, Arc::default(), usize::MAX, |reader| {
             reader
@@ -147,7 +148,8 @@ impl DiskLog {
             self.mark.save_vote(term, vote).map_err(StoreError::new)?;
             let stored = saved.encode();
             self.register.write(&stored).map_err(StoreError::new)?;
-            (self.saved, self.stored) = (saved, stored);
+            self.saved = saved;
+            self.stored = stored;
         }
         Ok(())
     }

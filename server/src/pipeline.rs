@@ -431,7 +431,8 @@ mod tests {
         for port in 1..100 {
             let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
             let admitted = shared.connections.admit(peer, Vec::new(), &Limits::default(), 1);
-            let (connection, (server_end, client_end)) = (admitted.unwrap(), duplex(64));
+            let connection = admitted.unwrap();
+            let (server_end, client_end) = duplex(64);
             let controls = shared.environment.controls.clone();
             connection.open_output(Sink { socket: Box::new(server_end), controls });
             connection.append(|out| out.extend_from_slice(b"done"));

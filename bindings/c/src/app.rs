@@ -105,7 +105,8 @@ pub extern "C" fn pinfold_app_new(
         let target = clear(app, "app");
         let (raw, client) = options.read()?;
         let client = client.map(client_options).transpose()?.unwrap_or_default();
-        let (target, mut builder) = (target?, glue::App::builder(root.required("root")?));
+        let target = target?;
+        let mut builder = glue::App::builder(root.required("root")?);
         if raw.reserved != 0 {
             let text = format!("options.reserved is {}, but must be 0", raw.reserved);
             return Err(Failure::argument(text));
@@ -129,7 +130,8 @@ pub extern "C" fn pinfold_app_new(
         let (idle, opener) = Latch::new();
         let in_use = Some(Arc::new(opener));
         let state = Mutex::new(State { handlers: BTreeMap::new(), is_working: false, in_use });
-        let (catches_signals, should_stop) = (raw.leave_signals == 0, AtomicBool::new(false));
+        let catches_signals = raw.leave_signals == 0;
+        let should_stop = AtomicBool::new(false);
         *target =
             registry::insert(Arc::new(App { glue, catches_signals, state, should_stop, idle }));
         Ok(())
@@ -161,7 +163,8 @@ pub extern "C" fn pinfold_app_task(
     user_data: *mut c_void,
 ) -> pinfold_status_t {
     guard(|| {
-        let (app, name) = (registry::get::<App>(app)?, name.required("name")?);
+        let app = registry::get::<App>(app)?;
+        let name = name.required("name")?;
         let function = handler.ok_or_else(|| Failure::argument("handler is NULL".into()))?;
         TaskOptions::new().name(&name).validate()?;
         let mut state = lock(&app.state);
@@ -264,8 +267,10 @@ pub extern "C" fn pinfold_app_submit(
 ) -> pinfold_status_t {
     guard(|| {
         let target = job.map(|job| job.write(std::ptr::null_mut()));
-        let (app, name) = (registry::get::<App>(app)?.glue.clone(), name.required("name")?);
-        let (args, options) = (arguments(args)?, glue::task_options(options.arguments()?)?);
+        let app = registry::get::<App>(app)?.glue.clone();
+        let name = name.required("name")?;
+        let args = arguments(args)?;
+        let options = glue::task_options(options.arguments()?)?;
         let submit = async move { app.submit_by_name(&name, args, options).await };
         let job = block_on(timeout(timeout_ms), submit)?;
         if let Some(target) = target {
@@ -299,7 +304,8 @@ pub extern "C" fn pinfold_app_submit_many(
 ) -> pinfold_status_t {
     guard(|| {
         let target = ids.map(|ids| ids.write(std::ptr::null_mut()));
-        let (app, name) = (registry::get::<App>(app)?.glue.clone(), name.required("name")?);
+        let app = registry::get::<App>(app)?.glue.clone();
+        let name = name.required("name")?;
         let calls = registry::get::<Json>(calls)?.to_outputs().filter(|it| it.len() == count);
         let calls = calls.ok_or_else(|| {
             Failure::argument(format!("calls must be an array of {count} arrays of arguments"))
@@ -365,7 +371,8 @@ pub extern "C" fn pinfold_app_free(app: *mut pinfold_app_t) -> pinfold_status_t 
         if app.is_null() {
             return Ok(());
         }
-        let (handle, app) = (app, registry::get::<App>(app)?);
+        let handle = app;
+        let app = registry::get::<App>(app)?;
         if WORKING_APP.get() == handle {
             let text = "cannot free the App on the thread that is inside pinfold_app_work";
             return Err(Failure::new(WOULD_DEADLOCK, text));

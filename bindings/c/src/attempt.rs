@@ -116,7 +116,8 @@ impl Handler {
             failure: Mutex::default(),
             error_type: Mutex::default(),
         });
-        let (handle, mut status) = (registry::insert(attempt.clone()), OK);
+        let handle = registry::insert(attempt.clone());
+        let mut status = OK;
         take_last_error();
         RUNNING_HANDLER.set(self);
         RUNNING_ATTEMPT.set(handle);
@@ -137,7 +138,9 @@ impl Handler {
             && !attempt.glue.is_cancelled()
         {
             // The glue layer leaves the log record of a failed attempt to each binding.
-            let (job, number, name) = (attempt.glue.job_id(), attempt.glue.number(), &self.name);
+            let job = attempt.glue.job_id();
+            let number = attempt.glue.number();
+            let name = &self.name;
             tracing::warn!(
                 target: "pinfold_recipes",
                 "attempt {number} of job {job} failed in {name}: {reason}"
@@ -205,7 +208,8 @@ pub extern "C" fn pinfold_attempt_check_args(
     types: CText,
 ) -> pinfold_status_t {
     guard(|| {
-        let (attempt, types) = (registry::get::<Attempt>(attempt)?, types.required("types")?);
+        let attempt = registry::get::<Attempt>(attempt)?;
+        let types = types.required("types")?;
         let (required, optional) = types.split_once('|').unwrap_or((&types, ""));
         let expected = required.chars().chain(optional.chars()).map(argument_type);
         let expected = expected.collect::<Option<Vec<_>>>().ok_or_else(|| {
@@ -241,7 +245,8 @@ fn argument_type(letter: char) -> Option<ArgumentType> {
 /// Describes the first way in which `given` does not fit `expected`, whose first `required` types
 /// are not optional.
 fn mismatch(given: &[Value], expected: &[ArgumentType], required: usize) -> Option<String> {
-    let (count, limit) = (given.len(), expected.len());
+    let count = given.len();
+    let limit = expected.len();
     if count > limit {
         return Some(format!(
             "too many arguments: the job has {count}, but the handler takes {limit}"
@@ -345,7 +350,8 @@ pub extern "C" fn pinfold_attempt_fail(
     retry_ms: i64,
 ) -> pinfold_status_t {
     guard(|| {
-        let (attempt, reason) = (registry::get::<Attempt>(attempt)?, reason.lossy("reason")?);
+        let attempt = registry::get::<Attempt>(attempt)?;
+        let reason = reason.lossy("reason")?;
         let failure = match (retry_ms, timeout(retry_ms)) {
             (_, Some(delay)) => AttemptError::retry_after(delay, &reason),
             (RETRY_BACKOFF, _) => reason.as_str().into(),

@@ -122,7 +122,8 @@ impl Listener {
         let Some(callback) = self.function() else { return Ok(()) };
         match state {
             Value::Data { data, stat } => {
-                let (data, stat) = (data.unwrap_or_default(), pinfold_stat_t::from(&stat));
+                let data = data.unwrap_or_default();
+                let stat = pinfold_stat_t::from(&stat);
                 // An empty slice has a dangling pointer, which C must not receive.
                 let first =
                     if data.is_empty() { c"".as_ptr().cast() } else { data.as_ptr().cast() };
@@ -159,8 +160,10 @@ impl Listener {
             return event.error.as_ref().map_or(Ok(()), |it| self.call_with_error(on_error, it));
         }
         let Some(callback) = self.function() else { return Ok(()) };
-        let (task, worker) = (c_string(&event.task), c_string(&event.worker));
-        let (reason, path) = (c_string(&event.reason), c_string(&event.path));
+        let task = c_string(&event.task);
+        let worker = c_string(&event.worker);
+        let reason = c_string(&event.reason);
+        let path = c_string(&event.path);
         let item = c_string(&event.item);
         let entries = details.into_iter().flat_map(|details| details.metadata);
         let entries = entries.map(|(name, value)| c_string(&format!("{name}={value}")));

@@ -305,7 +305,8 @@ impl Client {
             return;
         }
         let mut tables = lock(&self.tables);
-        let (running, has_thread) = (tables.running(), !self.is_polled);
+        let running = tables.running();
+        let has_thread = !self.is_polled;
         let (id, needs_mark) = match removed {
             Removed::Watcher(id) | Removed::Listener(id) if running == Some(id) => (id, false),
             Removed::Listener(id) if has_thread && tables.has_listener(id) => (id, false),
@@ -351,13 +352,16 @@ impl Client {
     /// total of `max`. Returns the number of items and the last callback failure, if any.
     fn deliver(&self, batch_size: usize, max: usize) -> (usize, Option<Failure>) {
         let mut items = VecDeque::from(self.glue.drain(batch_size));
-        let (mut count, mut urgent) = (0, 0);
+        let mut count = 0;
+        let mut urgent = 0;
         let count_losses = |items: &VecDeque<Item>| items.iter().filter(|it| is_loss(it)).count();
         let losses = Rc::new(Cell::new(count_losses(&items)));
-        let (address, glue) = (std::ptr::from_ref(self).addr(), self.glue.clone());
+        let address = std::ptr::from_ref(self).addr();
+        let glue = self.glue.clone();
         let active = ActiveClient { address, glue, drained_losses: losses.clone() };
         ACTIVE_CLIENTS.with_borrow_mut(|clients| clients.push(active));
-        let (mut last_flush, mut failed) = (Instant::now(), None);
+        let mut last_flush = Instant::now();
+        let mut failed = None;
         while let Some(item) = items.pop_front() {
             losses.update(|count| count - usize::from(is_loss(&item)));
             // A failure in one callback must not prevent the remaining items from being delivered.
@@ -456,7 +460,8 @@ impl Client {
         failure: &Failure,
     ) -> Result<(), Failure> {
         let reason = failure.text();
-        let (task, token) = (event.task.clone(), event.token);
+        let task = event.task.clone();
+        let token = event.token;
         let arguments = vec![worker.into(), task.into(), reason.into(), token.into()];
         self.glue.submit(Op::recipe("worker_fail", arguments)?)?;
         Ok(())

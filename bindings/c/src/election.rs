@@ -94,8 +94,10 @@ pub extern "C" fn pinfold_election_run(
     options: CElectionOptions,
 ) -> pinfold_status_t {
     guard(|| {
-        let (handle, client) = (client, registry::get::<Client>(client)?);
-        let (glue, path) = (&client.glue, path.required("path")?);
+        let handle = client;
+        let client = registry::get::<Client>(client)?;
+        let glue = &client.glue;
+        let path = path.required("path")?;
         let lead = lead.ok_or_else(|| Failure::argument("lead is NULL".into()))?;
         let (options, data) = options.read(SizeLimit::recipe(glue.max_request_bytes()))?;
         let priority = match (options.has_priority, options.priority) {
@@ -108,7 +110,8 @@ pub extern "C" fn pinfold_election_run(
             return Err(Failure::new(WOULD_DEADLOCK, text));
         }
         flush_batches();
-        let (terms, layout) = (glue.reserve(), i64::from(options.layout));
+        let terms = glue.reserve();
+        let layout = i64::from(options.layout);
         let arguments = vec![path.as_str().into(), data.into(), layout.into(), priority.into()];
         glue.call_as(terms, Op::recipe("election_run", arguments)?, None)?;
 
@@ -156,7 +159,8 @@ fn lead_terms(
         else {
             unreachable!("a hold has a handle, a token and a path")
         };
-        let (size, path) = (size_of::<pinfold_term_t>(), c_string(path));
+        let size = size_of::<pinfold_term_t>();
+        let path = c_string(path);
         let term = pinfold_term_t { size, client, recipe, token, path: path.as_ptr() };
         let _overrun = glue.begin(glue.reserve(), op("election_log_overrun", recipe)?)?;
         let mut status = OK;
@@ -191,7 +195,8 @@ pub extern "C" fn pinfold_election_stop(
     path: CText,
 ) -> pinfold_status_t {
     guard(|| {
-        let (client, path) = (registry::get::<Client>(client)?, path.required("path")?);
+        let client = registry::get::<Client>(client)?;
+        let path = path.required("path")?;
         lock(&client.election_stops).entry(path).or_default().store(true, Ordering::Relaxed);
         Ok(())
     })

@@ -59,7 +59,8 @@ pub extern "C" fn pinfold_job_result(
 ) -> pinfold_status_t {
     guard(|| {
         let target = result.map(|result| result.write(std::ptr::null_mut()));
-        let (job, limit) = (find(job)?, timeout(timeout_ms).unwrap_or(Duration::MAX));
+        let job = find(job)?;
+        let limit = timeout(timeout_ms).unwrap_or(Duration::MAX);
         let value = block_on(None, glue::result(job, limit, attempt::current()))?;
         if let Some(target) = target {
             *target = Json::new_handle(value);
@@ -90,7 +91,8 @@ pub extern "C" fn pinfold_job_info(
     info: Option<&mut MaybeUninit<*mut pinfold_json_t>>,
 ) -> pinfold_status_t {
     guard(|| {
-        let (target, job) = (clear(info, "info")?, find(job)?);
+        let target = clear(info, "info")?;
+        let job = find(job)?;
         let info = block_on(timeout(timeout_ms), async move { job.info().await })?;
         *target = Json::new_handle(json!(info));
         Ok(())
@@ -108,7 +110,8 @@ pub extern "C" fn pinfold_job_cancel(
     cancelled: Option<&mut MaybeUninit<i32>>,
 ) -> pinfold_status_t {
     guard(|| {
-        let (target, job) = (cancelled.map(|cancelled| cancelled.write(0)), find(job)?);
+        let target = cancelled.map(|cancelled| cancelled.write(0));
+        let job = find(job)?;
         let is_cancelled = block_on(timeout(timeout_ms), async move { job.cancel().await })?;
         if let Some(target) = target {
             *target = is_cancelled.into();

@@ -138,7 +138,8 @@ impl Json {
         pointer: CText,
         apply: impl FnOnce(&mut State, &str) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let (pointer, mut state) = (pointer.required("pointer"), self.state());
+        let pointer = pointer.required("pointer");
+        let mut state = self.state();
         let outcome = pointer.as_ref().map_err(Failure::clone).and_then(|at| apply(&mut state, at));
         match &outcome {
             _ if state.audited != Some(access) => {}
@@ -253,7 +254,8 @@ fn resolve_mut<'a>(root: &'a mut Value, pointer: &str) -> Result<(&'a mut Value,
     if pointer.matches('/').count() > MAX_DEPTH {
         return Err(Failure::argument(format!("JSON pointer is deeper than {MAX_DEPTH} levels")));
     }
-    let (mut value, mut resolved) = (root, String::new());
+    let mut value = root;
+    let mut resolved = String::new();
     for part in pointer.split('/').skip(1) {
         let name = part.replace("~1", "/").replace("~0", "~");
         if value.is_null() {
@@ -299,7 +301,8 @@ fn set_fragment(
     fragment: impl FnOnce() -> Result<Fragment, Failure>,
 ) -> pinfold_status_t {
     guard(|| {
-        let (json, fragment) = (registry::get::<Json>(json)?, fragment());
+        let json = registry::get::<Json>(json)?;
+        let fragment = fragment();
         json.access(Access::Write, pointer, |state, pointer| state.insert(pointer, fragment?))
     })
 }
@@ -343,7 +346,8 @@ pub extern "C" fn pinfold_json_free(json: *mut pinfold_json_t) -> pinfold_status
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_json_kind(json: *const pinfold_json_t, pointer: CText) -> i32 {
     let kind = || {
-        let (json, pointer) = (registry::get::<Json>(json)?, pointer.required("pointer")?);
+        let json = registry::get::<Json>(json)?;
+        let pointer = pointer.required("pointer")?;
         Ok(json.inspect(|root| root.pointer(&pointer).map_or(0, |value| kind(value).1)))
     };
     catch_panic(kind).unwrap_or(0)

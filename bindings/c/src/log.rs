@@ -41,7 +41,8 @@ pub extern "C" fn pinfold_log_listen(
         };
         let _blocked = BlockedSignals::block();
         let spawned = log.set_listener(move |record: &LogRecord| {
-            let (source, message) = (c_string(&record.source), c_string(&record.message));
+            let source = c_string(&record.source);
+            let message = c_string(&record.message);
             let arguments = [word(record.level), source.as_ptr().cast(), message.as_ptr().cast()];
             if let Err(failure) = user_data.call(callback as Word, arguments) {
                 // Logging this failure would invoke the failing callback again.

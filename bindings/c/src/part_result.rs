@@ -20,7 +20,8 @@ impl From<&MultiResult> for PartResult {
     fn from(result: &MultiResult) -> PartResult {
         match result {
             MultiResult::Created { path, stat } => {
-                let (path, stat) = (Some(c_string(path)), Some(stat.into()));
+                let path = Some(c_string(path));
+                let stat = Some(stat.into());
                 PartResult { path, stat, ..PartResult::default() }
             }
             MultiResult::Stat(stat) => {

@@ -47,7 +47,8 @@ static ROOT_TABLE: OnceLock<Table> = OnceLock::new();
 
 impl Table {
     fn new() -> Table {
-        let (process, first_handle) = (Owner::this_process(), NEXT_HANDLE.load(Ordering::Relaxed));
+        let process = Owner::this_process();
+        let first_handle = NEXT_HANDLE.load(Ordering::Relaxed);
         Table { process, first_handle, objects: RwLock::default(), next: OnceLock::new() }
     }
 

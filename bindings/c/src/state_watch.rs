@@ -59,7 +59,8 @@ fn start(
     options: CWatchOptions,
     watch: Option<&mut MaybeUninit<u64>>,
 ) -> Result<(), Failure> {
-    let (target, options) = (watch.map(|watch| watch.write(0)), options.read()?);
+    let target = watch.map(|watch| watch.write(0));
+    let options = options.read()?;
     let user_data = UserData::new(user_data, options.destroy);
     let name = match callback {
         StateCallback::Data(_) => "cache_watch_data",

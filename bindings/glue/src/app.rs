@@ -59,8 +59,8 @@ pub fn work(
     catches_signals: bool,
     should_stop: impl Fn() -> bool + Send + Sync + 'static,
 ) -> Result<(), crate::Error> {
-    let (signals, obeys_signals) =
-        (catches_signals.then(StopSignals::catch), !App::is_supervised());
+    let signals = catches_signals.then(StopSignals::catch);
+    let obeys_signals = !App::is_supervised();
     block_on(None, async move {
         let count = || {
             let signals = signals.iter().filter(|_| obeys_signals).map(StopSignals::count);

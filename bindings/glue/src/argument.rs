@@ -248,7 +248,8 @@ pub(crate) fn validate_arguments(
 ) -> Result<Vec<Argument>, Error> {
     let name = operation.name;
     if arguments.len() > operation.args.len() {
-        let (actual, expected) = (arguments.len(), operation.args.len());
+        let actual = arguments.len();
+        let expected = operation.args.len();
         let message = format!("{name} takes at most {expected} arguments, but got {actual}");
         return Err(Error::invalid_argument(message));
     }

@@ -79,7 +79,8 @@ impl Client {
         })?;
         let recipes = Recipes::new(session.clone(), inbox.clone(), runtime.clone());
         if !host_silence.is_zero() {
-            let (session, inbox) = (session.clone(), inbox.clone());
+            let session = session.clone();
+            let inbox = inbox.clone();
             runtime.spawn(monitor_host(session, inbox, host_silence, recipes.closing()));
         }
         Ok(Client(Arc::new(Inner {
@@ -433,7 +434,8 @@ impl Client {
     /// Returns `FORKED` in a forked child process, and `CLOSED` if the client is closed.
     pub fn connect_as(&self, ticket: Ticket) -> Result<(), Error> {
         self.check_open()?;
-        let (session, inbox) = (self.0.session.clone(), self.0.inbox.clone());
+        let session = self.0.session.clone();
+        let inbox = self.0.inbox.clone();
         self.0.runtime.spawn(async move {
             let connected = session.connected().await;
             inbox.complete(ticket, connected.map(|()| Value::Done).map_err(Into::into));

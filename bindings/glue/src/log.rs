@@ -125,7 +125,8 @@ impl Log {
     }
 
     fn new() -> Arc<Log> {
-        let (state, filled) = (Mutex::default(), Condvar::new());
+        let state = Mutex::default();
+        let filled = Condvar::new();
         Arc::new(Log { owner: Owner::this_process(), state, filled })
     }
 

@@ -19,7 +19,8 @@ pub fn insertions(
     ids: &[String],
     max_request: Option<usize>,
 ) -> Result<Vec<(RowId, Statement)>, Error> {
-    let (mut ids, limit) = (ids.iter(), max_request.map_or(MAX_PAYLOAD, max_payload_for));
+    let mut ids = ids.iter();
+    let limit = max_request.map_or(MAX_PAYLOAD, max_payload_for);
     let mut insertions = Vec::new();
     for (payload, options) in template::jobs(op)? {
         let id = ids.next().map_or_else(RowId::generate, |id| RowId::parse(id))?;

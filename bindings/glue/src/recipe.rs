@@ -572,7 +572,8 @@ mod tests {
 
     #[tokio::test]
     async fn operation_starts_although_the_cooperative_budget_is_used_up() {
-        let (closed, (_cancel, cancelled)) = (std::future::pending(), oneshot::channel());
+        let closed = std::future::pending();
+        let (_cancel, cancelled) = oneshot::channel();
         while tokio::task::coop::consume_budget().now_or_never().is_some() {}
         let operation = run_until_interrupted(ready(Ok(Value::Null)).boxed(), closed, cancelled);
         assert!(operation.now_or_never().is_some());

@@ -67,7 +67,8 @@ impl<T> Slot<T> {
         if state.result.is_some() || timeout == Some(Duration::ZERO) {
             return state;
         }
-        (state.is_away, state.is_sleeping) = (false, true);
+        state.is_away = false;
+        state.is_sleeping = true;
         let deadline = timeout.and_then(deadline_after);
         loop {
             if state.result.is_some() {

@@ -35,7 +35,8 @@ pub(crate) fn multi(entry: MultiEntry<'_>) -> Result<MultiOp, Error> {
     let data = data.map(bytes);
     Ok(match kind {
         0 => {
-            let (mode, acl) = (create_mode(number)?, acl(entries));
+            let mode = create_mode(number)?;
+            let acl = acl(entries);
             MultiOp::Create { path, data, mode, acl, ttl_ms }
         }
         1 => MultiOp::Delete { path, version: number },

@@ -41,7 +41,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// `wake` is called on the JavaScript thread when a record is available.
 #[napi]
 pub(crate) fn listen(wake: Function<'_, (), ()>) -> napi::Result<NativeLog> {
-    let (level, records) = (AtomicI32::new(0), Mutex::default());
+    let level = AtomicI32::new(0);
+    let records = Mutex::default();
     let listener = Arc::new(Listener { level, records, notify: Box::new(js_notifier(wake)?) });
     lock(&LISTENERS).push(listener.clone());
     Ok(NativeLog { listener })

@@ -64,7 +64,8 @@ impl NativeOutboxTable {
     ) -> napi::Result<Either<ErrorFields, NativeStatement>> {
         let arguments = convert_arguments(SUBMIT, args)?;
         Ok(reply(|| {
-            let (op, limit) = (Op::recipe(SUBMIT, arguments?)?, max_request.map(|it| it as usize));
+            let op = Op::recipe(SUBMIT, arguments?)?;
+            let limit = max_request.map(|it| it as usize);
             let row = outbox::insertions(&self.inner, op, &[], limit)?.pop();
             row.map(|(_, it)| it).ok_or_else(|| Error::invalid_argument("there is no payload"))
         }))

@@ -101,7 +101,8 @@ pub(crate) fn properties(value: &Bound<'_, PyAny>) -> PyResult<Vec<(String, Stri
         let (name, text): (Bound<'_, PyAny>, Bound<'_, PyAny>) = item.extract()?;
         for (part, value) in [("name", &name), ("value of", &text)] {
             if !value.is_instance_of::<PyString>() {
-                let (name, kind) = (name.repr()?, value.get_type().name()?);
+                let name = name.repr()?;
+                let kind = value.get_type().name()?;
                 let message = format!("the {part} {name} must be a str, not {kind}");
                 return Err(PyTypeError::new_err(message));
             }

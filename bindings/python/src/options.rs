@@ -21,7 +21,8 @@ pub(crate) fn convert(given: &Bound<'_, PyDict>) -> PyResult<Options> {
 }
 
 fn convert_option(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<Argument> {
-    let (py, name) = (value.py(), arg.name);
+    let py = value.py();
+    let name = arg.name;
     let named = |prefix: &str, error| with_argument_name(py, prefix, error);
     match arg.kind {
         _ if value.is_none() && matches!(arg.default, Some(Default::Null)) => Ok(Argument::Absent),

@@ -104,7 +104,8 @@ impl Arguments {
             let path = it.text()?;
             Ok(match name.as_str() {
                 "create" => {
-                    let (data, mode) = (it.data()?, enumeration::create_mode(it.int()?)?);
+                    let data = it.data()?;
+                    let mode = enumeration::create_mode(it.int()?)?;
                     MultiOp::Create { path, data, mode, acl: it.acl()?, ttl_ms: it.long()? }
                 }
                 "delete" => MultiOp::Delete { path, version: it.int()? },

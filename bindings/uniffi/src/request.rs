@@ -27,7 +27,9 @@ pub(crate) fn server_arguments(name: &str, values: Vec<Value>) -> Result<Vec<Arg
 fn request(name: &str, args: &mut Arguments) -> Result<Request, Error> {
     Ok(match name {
         "create" => {
-            let (path, data, mode) = (args.text()?, args.data()?, args.int()?);
+            let path = args.text()?;
+            let data = args.data()?;
+            let mode = args.int()?;
             let mode = enumeration::create_mode(mode)?;
             Request::Create { path, data, mode, acl: args.acl()?, ttl_ms: args.long()? }
         }

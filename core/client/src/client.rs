@@ -147,7 +147,8 @@ impl Client {
     #[must_use]
     pub fn living(&self) -> Client {
         let shared = self.chain.current_or_next();
-        let (chain, inherited_acl) = (self.chain.clone(), self.inherited_acl.clone());
+        let chain = self.chain.clone();
+        let inherited_acl = self.inherited_acl.clone();
         Client { chain, shared, auto_renew: false, inherited_acl }
     }
 
@@ -242,7 +243,9 @@ impl Client {
         mode: CreateMode,
         acl: &[Acl],
     ) -> Pending<Created> {
-        let (path, data, acl) = (path.to_owned(), Some(data.into()), acl.to_vec());
+        let path = path.to_owned();
+        let data = Some(data.into());
+        let acl = acl.to_vec();
         self.submit_future(Request::Create { path, data, mode, acl, ttl_ms: 0 }, to_created)
     }
 
@@ -261,7 +264,9 @@ impl Client {
         acl: &[Acl],
         ttl_ms: i64,
     ) -> Pending<Created> {
-        let (path, data, acl) = (path.to_owned(), Some(data.into()), acl.to_vec());
+        let path = path.to_owned();
+        let data = Some(data.into());
+        let acl = acl.to_vec();
         self.submit_future(Request::Create { path, data, mode, acl, ttl_ms }, to_created)
     }
 
@@ -288,7 +293,8 @@ impl Client {
 
     /// Replaces the node's data if its version matches `version`. Pass -1 to match any version.
     pub fn set(&self, path: &str, data: impl Into<Bytes>, version: i32) -> Pending<Stat> {
-        let (path, data) = (path.to_owned(), Some(data.into()));
+        let path = path.to_owned();
+        let data = Some(data.into());
         self.submit_future(Request::SetData { path, data, version }, to_stat)
     }
 
@@ -310,7 +316,8 @@ impl Client {
 
     /// Replaces the node's ACL if its `aversion` matches `version`. Pass -1 to match any version.
     pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Pending<Stat> {
-        let (path, acl) = (path.to_owned(), acl.to_vec());
+        let path = path.to_owned();
+        let acl = acl.to_vec();
         self.submit_future(Request::SetAcl { path, acl, version }, to_stat)
     }
 
@@ -382,7 +389,8 @@ impl Client {
     /// The client sends the credentials again after every reconnection. A session created by
     /// [`Client::renew`] inherits them.
     pub fn add_auth(&self, scheme: &str, auth: impl Into<Bytes>) -> Pending<()> {
-        let (scheme, auth) = (scheme.to_owned(), auth.into());
+        let scheme = scheme.to_owned();
+        let auth = auth.into();
         self.submit_future(Request::AddAuth { scheme, auth }, |_| Some(()))
     }
 

@@ -60,9 +60,11 @@ impl Connector {
             })
         };
         let server_name = tls.server_name.as_ref().map(parse).transpose()?;
-        let (built, built_at) = (Ok(current.clone()), Instant::now());
+        let built = Ok(current.clone());
+        let built_at = Instant::now();
         let latest = Mutex::new(Some(Latest { files, built, built_at, problem: None }));
-        let (tls, current) = (tls.clone(), Mutex::new(current));
+        let tls = tls.clone();
+        let current = Mutex::new(current);
         Ok(Connector(Arc::new(Inner { tls, server_name, current, latest })))
     }
 
@@ -111,7 +113,8 @@ impl Inner {
 
     /// Uses the latest configuration for new connections, or returns the reason not to.
     fn adopt(&self, latest: &Latest) -> Result<(), Error> {
-        let (built, mut current) = (latest.built.clone()?, lock(&self.current));
+        let built = latest.built.clone()?;
+        let mut current = lock(&self.current);
         if let Some(cert) = &latest.files.cert
             && !built.is_valid()
             && current.is_valid()

@@ -115,7 +115,9 @@ impl MultiOp {
         mode: CreateMode,
         acl: &[Acl],
     ) -> MultiOp {
-        let (path, data, acl) = (path.into(), Some(data.into()), acl.to_vec());
+        let path = path.into();
+        let data = Some(data.into());
+        let acl = acl.to_vec();
         MultiOp::Create { path, data, mode, acl, ttl_ms: 0 }
     }
 

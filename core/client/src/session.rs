@@ -204,7 +204,8 @@ impl Session {
     /// Connects and reconnects until the session ends, and returns the final state.
     async fn connect_loop(&mut self) -> SessionState {
         let mut backoff = Backoff::new(self.shared.config.hosts.addresses.len());
-        let (mut lost_at, mut burst_until) = (None, Instant::now());
+        let mut lost_at = None;
+        let mut burst_until = Instant::now();
         self.record_contact(self.last_acked_at);
         loop {
             let Some(attempt) = self.run_unless_ended(CLOSE_GRACE, Session::attempt).await else {
@@ -271,8 +272,8 @@ impl Session {
     }
 
     fn log_connected(&self, lost_at: Option<Instant>) {
-        let (id, address) =
-            (self.shared.identity.token().map_or(0, |token| token.id), &self.address);
+        let id = self.shared.identity.token().map_or(0, |token| token.id);
+        let address = &self.address;
         match lost_at {
             Some(lost) => {
                 let gap_ms = lost.elapsed().as_millis();
@@ -383,7 +384,8 @@ impl Session {
         // A retried read must not see the effect of a write that was submitted later. To ensure
         // this, we find the last write that might have been applied. Only the reads that follow
         // this write are retried.
-        let (written, mut retries) = (connection.written, Vec::new());
+        let written = connection.written;
+        let mut retries = Vec::new();
         let last_write = connection.in_flight.iter().rposition(|it| it.may_have_written(written));
         let first_retry = last_write.map_or(0, |index| index + 1);
         let all = connection.in_flight.drain(..).chain(connection.loading_watch.take());

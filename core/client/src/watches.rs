@@ -349,7 +349,8 @@ impl Watches {
     /// Delivers an event to the persistent watches of the given kind on `server_path`. A watch that
     /// has too many unread events receives the overflow event instead, and ends.
     pub(crate) fn notify(&mut self, kind: WatchKind, server_path: &str, change: Change<'_>) {
-        let (table, limit) = (&mut self.tables[kind as usize], self.unread_event_limit);
+        let table = &mut self.tables[kind as usize];
+        let limit = self.unread_event_limit;
         let Some(targets) = table.get_mut(server_path) else { return };
         targets.retain(|target| {
             if target.unread() < limit {
@@ -374,7 +375,8 @@ impl Watches {
         self.end_matching(Target::is_dropped);
         let mut batches = Vec::new();
         let empty = || SetWatches2 { relative_zxid, ..SetWatches2::default() };
-        let (mut batch, mut size) = (empty(), 0);
+        let mut batch = empty();
+        let mut size = 0;
         for (kind, table) in KINDS.into_iter().zip(&self.tables) {
             // Sort the paths to keep the requests deterministic.
             let mut paths: Vec<_> = table.keys().collect();

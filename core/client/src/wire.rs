@@ -449,7 +449,8 @@ mod tests {
 
     #[test]
     fn create_requests_match_the_protocol_records() {
-        let (data, acl) = (Some(Bytes::from_static(b"d")), Acl::creator_all());
+        let data = Some(Bytes::from_static(b"d"));
+        let acl = Acl::creator_all();
         let create = |mode, ttl_ms| Request::Create {
             path: path(),
             data: data.clone(),
@@ -459,7 +460,8 @@ mod tests {
         };
         let record =
             |flags| CreateRequest { path: full(), data: data.clone(), acl: acl.clone(), flags };
-        let (flags, ttl) = (5, 9);
+        let flags = 5;
+        let ttl = 9;
         let with_ttl =
             CreateTtlRequest { path: full(), data: data.clone(), acl: acl.clone(), flags, ttl };
         let plain = CreateMode::EphemeralSequential;
@@ -472,10 +474,13 @@ mod tests {
 
     #[test]
     fn write_requests_match_the_protocol_records() {
-        let (data, acl) = (Some(Bytes::from_static(b"d")), Acl::creator_all());
+        let data = Some(Bytes::from_static(b"d"));
+        let acl = Acl::creator_all();
         let auth = || Bytes::from_static(b"a");
-        let (set, kind) = (data.clone(), WatcherType::Any);
-        let (mode, version) = (AddWatchMode::PersistentRecursive, 3);
+        let set = data.clone();
+        let kind = WatcherType::Any;
+        let mode = AddWatchMode::PersistentRecursive;
+        let version = 3;
         let packet = AuthPacket { kind: 0, scheme: "s".into(), auth: Some(auth()) };
         assert_same_bytes([
             (
@@ -517,7 +522,8 @@ mod tests {
 
     #[test]
     fn read_requests_match_the_protocol_records() {
-        let (watch, kind) = (true, WatcherType::Any);
+        let watch = true;
+        let kind = WatcherType::Any;
         let count = GetAllChildrenNumberRequest { path: full() };
         assert_same_bytes([
             (
@@ -569,7 +575,8 @@ mod tests {
             MultiOp::SetData { path: path(), data: None, version: 3 },
             MultiOp::Check { path: path(), version: 4 },
         ];
-        let (data, acl) = (None, Acl::read_unsafe);
+        let data = None;
+        let acl = Acl::read_unsafe;
         let record = |flags| CreateRequest { path: path(), data: None, acl: acl(), flags };
         let wire = vec![
             Wire::Create2(record(0)),

@@ -46,7 +46,8 @@ impl HeadRange {
 
     /// Returns the range from `first` to `last`.
     pub fn new(first: &str, last: &str, whole_bytes: u16) -> HeadRange {
-        let (first, last) = (first.to_owned(), last.to_owned());
+        let first = first.to_owned();
+        let last = last.to_owned();
         HeadRange { tag: HeadRange::TAG, first, last, whole_bytes: whole_bytes.into() }
     }
 

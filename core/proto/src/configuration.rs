@@ -134,7 +134,8 @@ impl Member {
             true => host.to_owned(),
             false => format!("{}:{}|{host}", self.peer_address(), self.election_port),
         };
-        (self.peer_port, self.election_port) = (peer_port, election_port);
+        self.peer_port = peer_port;
+        self.election_port = election_port;
         Ok(())
     }
 

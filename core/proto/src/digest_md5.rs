@@ -142,7 +142,8 @@ pub fn verify(
         return fail("the digest-uri refers to a different server");
     }
     let authzid = directives.get("authzid");
-    let (given, cnonce) = (required("response")?, required("cnonce")?);
+    let given = required("response")?;
+    let cnonce = required("cnonce")?;
     let Some(password) = password_of(user) else { return fail(format!("unknown user {user:?}")) };
     let uri = required("digest-uri")?;
     let proof = Proof { user, realm, password: &password, nonce, cnonce, uri, authzid };
@@ -182,7 +183,8 @@ impl Proof<'_> {
         }
         let session = hex(&session.finalize());
         let target = hex(&Md5::digest(format!("{method}:{}", self.uri)));
-        let (nonce, cnonce) = (self.nonce, self.cnonce);
+        let nonce = self.nonce;
+        let cnonce = self.cnonce;
         let text = format!("{session}:{nonce}:00000001:{cnonce}:auth:{target}");
         hex(&Md5::digest(text))
     }

@@ -52,7 +52,8 @@ mod tests {
         let is_ephemeral = |owner: u64| {
             Stat { ephemeral_owner: owner.cast_signed(), ..Stat::default() }.is_ephemeral()
         };
-        let (container, longest_ttl) = (1 << 63, 0xff00_00ff_ffff_ffff);
+        let container = 1 << 63;
+        let longest_ttl = 0xff00_00ff_ffff_ffff;
         assert_eq!([0, container, longest_ttl].map(is_ephemeral), [false; 3]);
         assert_eq!([0x019b_5d3c_41a2_0001, 0xff9b_5d3c_41a2_0001].map(is_ephemeral), [true; 2]);
     }

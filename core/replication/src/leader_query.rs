@@ -46,7 +46,8 @@ impl LeaderQuery {
     pub(crate) fn message(&self, to: NodeId) -> Message {
         let mut request = Message::default();
         request.set_msg_type(MessageType::MsgReadIndex);
-        (request.from, request.to) = (translate::id_to_raft(self.id), translate::id_to_raft(to));
+        request.from = translate::id_to_raft(self.id);
+        request.to = translate::id_to_raft(to);
         let data = Bytes::copy_from_slice(&self.nonce.to_le_bytes());
         request.set_entries(vec![Entry { data, ..Entry::default() }].into());
         request

@@ -79,7 +79,8 @@ impl<L: LogStore> RaftNode<L> {
     }
 
     fn with_start(config: &NodeConfig, store: L, start: Start) -> Result<Self, Error> {
-        let (membership, membership_index) = (start.membership.clone(), start.membership_index);
+        let membership = start.membership.clone();
+        let membership_index = start.membership_index;
         let applied = start.applied;
         let saved = start.hard_state;
         let raw =
@@ -236,7 +237,8 @@ impl<L: LogStore> RaftNode<L> {
     fn deliver(&mut self, entries: Vec<Entry>, out: &mut Vec<Committed>) -> Result<(), Error> {
         out.reserve(entries.len());
         for entry in entries {
-            let (index, term) = (entry.index, entry.term);
+            let index = entry.index;
+            let term = entry.term;
             self.delivered = index;
             let is_change = entry.get_entry_type() == EntryType::EntryConfChangeV2;
             if !is_change {

@@ -253,7 +253,8 @@ mod tests {
 
     #[test]
     fn resolve_does_not_depend_on_earlier_calls() {
-        let (own, auth) = (acl(31, "digest", "u:h"), acl(31, "auth", ""));
+        let own = acl(31, "digest", "u:h");
+        let auth = acl(31, "auth", "");
         let ids = [id("digest", "u:h")];
         let mut pool = AclPool::default();
         // Expanding `auth` makes the caller's identity appear twice.

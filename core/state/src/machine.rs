@@ -215,7 +215,8 @@ impl StateMachine {
                 }
             }
             Body::CreateSession { password, timeout_ms } => {
-                let (password, timeout_ms) = (*password, *timeout_ms);
+                let password = *password;
+                let timeout_ms = *timeout_ms;
                 let session = Session { password, timeout_ms, attachment: 0 };
                 match self.sessions.open(entry.session_id, session) {
                     true => Outcome::SessionOpened,
@@ -303,7 +304,8 @@ pub(crate) struct Write<'a> {
 
 impl Write<'_> {
     pub(crate) fn event(&mut self, kind: TreeEventKind, path: &ArcStr, acl: &Arc<AclList>) {
-        let (path, acl) = (path.clone(), acl.clone());
+        let path = path.clone();
+        let acl = acl.clone();
         self.events.push(TreeEvent { kind, path, zxid: self.zxid, acl });
     }
 }

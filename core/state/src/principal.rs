@@ -61,7 +61,9 @@ fn is_keyword(word: &str) -> bool {
 /// escape sequence is unterminated.
 fn split_components(name: &str) -> Option<Vec<&str>> {
     let mut parts = Vec::new();
-    let (mut start, mut quoted, mut escaped) = (0, false, false);
+    let mut start = 0;
+    let mut quoted = false;
+    let mut escaped = false;
     for (index, character) in name.char_indices() {
         match character {
             _ if escaped => escaped = false,

@@ -113,7 +113,8 @@ impl QuotaValues {
         let text = String::from_utf8_lossy(&data[..data.len().min(MAX_TEXT_BYTES)]);
         let pairs = text.split([',', ';']).filter_map(|pair| {
             let mut parts = pair.split('=');
-            let (name, value) = (parts.next()?, parts.next()?);
+            let name = parts.next()?;
+            let value = parts.next()?;
             Some((name.to_owned(), value.parse().ok()?))
         });
         QuotaValues(pairs.collect())
@@ -208,7 +209,8 @@ impl StateMachine {
     /// nothing if `path` is not a stats znode.
     pub(crate) fn init_stats(&mut self, path: &str) {
         let Some(owner) = quota_root(path, STATS) else { return };
-        let (mut nodes, mut bytes) = (0, 0);
+        let mut nodes = 0;
+        let mut bytes = 0;
         let mut stack: Vec<ArcStr> = vec![owner.into()];
         while let Some(path) = stack.pop() {
             let Some(node) = self.tree.get(&path) else { continue };

@@ -107,7 +107,8 @@ impl StateMachine {
         const OVERHEAD: usize = 76;
         let node = self.readable(path, Perms::READ, ids)?;
         let prefix = if path.len() <= 1 { "/".to_owned() } else { format!("{path}/") };
-        let (mut page, mut bytes) = (Vec::new(), 0);
+        let mut page = Vec::new();
+        let mut bytes = 0;
         let first = format!("{prefix}{}", range.first);
         let previous = node.children_before(Some(&first)).next().cloned().unwrap_or_default();
         for child in node.children_after(&previous) {

@@ -41,7 +41,9 @@ impl Reconfiguration {
     }
 
     pub(crate) fn decode(input: &mut Reader<'_>) -> Result<Reconfiguration, CodecError> {
-        let (joining, leaving, members) = (text(input)?, text(input)?, text(input)?);
+        let joining = text(input)?;
+        let leaving = text(input)?;
+        let members = text(input)?;
         Ok(Reconfiguration { joining, leaving, members, version: input.i64()? })
     }
 
@@ -155,7 +157,8 @@ impl StateMachine {
         };
         next.version = write.zxid;
         let text = next.to_string();
-        let (zxid, time_ms) = (write.zxid, write.time_ms);
+        let zxid = write.zxid;
+        let time_ms = write.time_ms;
         self.tree.update(CONFIG, |node| {
             node.data = Some(Arc::from(text.as_bytes()));
             node.mzxid = zxid;
@@ -166,7 +169,8 @@ impl StateMachine {
         let Some(node) = self.tree.get(CONFIG) else {
             return Outcome::Failed(ErrorCode::NoNode);
         };
-        let (stat, list) = (node.stat(), node.acl.clone());
+        let stat = node.stat();
+        let list = node.acl.clone();
         write.event(TreeEventKind::DataChanged, &CONFIG.into(), &list);
         Outcome::Done(OpOutcome::Configured { text: Bytes::from(text), stat })
     }

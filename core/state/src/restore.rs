@@ -207,7 +207,8 @@ impl StateMachine {
         if let Some(count) = snapshot.strip_suffix(SKIP_MARK).and_then(|rest| rest.last_chunk()) {
             state.hide_skip(Skip { zxid: write.zxid, count: i32::from_be_bytes(*count) });
         }
-        let (before, after) = (self.snapshot(), state.snapshot());
+        let before = self.snapshot();
+        let after = state.snapshot();
         state.last_restore = Some(RestoreChanges {
             lost_earlier: self.lost_zxids.clone(),
             nodes: changed_nodes(&before, &after),
@@ -257,10 +258,13 @@ mod tests {
 
     /// Returns a state in which each session N owns the ephemeral znode `/N`, and its snapshot.
     fn with_sessions(count: i64) -> (StateMachine, Vec<u8>) {
-        let (mut state, mut image) = (StateMachine::new(), Vec::new());
+        let mut state = StateMachine::new();
+        let mut image = Vec::new();
         for id in 1..=count {
             apply(&mut state, id, Body::CreateSession { password: [7; 16], timeout_ms: 4000 });
-            let (path, acl, kind) = (format!("/{id}"), Acl::open_unsafe(), CreateKind::Plain);
+            let path = format!("/{id}");
+            let acl = Acl::open_unsafe();
+            let kind = CreateKind::Plain;
             apply(
                 &mut state,
                 id,
@@ -292,7 +296,9 @@ mod tests {
     fn restore_ends_the_sessions_whose_ephemerals_it_changes() {
         let (mut state, image) = with_sessions(4);
         let lock = |path: &str| {
-            let (path, acl, kind) = (path.to_owned(), Acl::open_unsafe(), CreateKind::Plain);
+            let path = path.to_owned();
+            let acl = Acl::open_unsafe();
+            let kind = CreateKind::Plain;
             Body::Request(Op::Create { path, data: None, acl, flags: 1, kind })
         };
         apply(&mut state, 2, lock("/before"));

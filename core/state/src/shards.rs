@@ -207,10 +207,8 @@ impl Shards {
         self.shards.push(Arc::default());
         let source = Arc::unwrap_or_clone(std::mem::take(&mut self.shards[old]));
         let moved_count = source.hashes.iter().filter(|hash| self.shard_of(**hash) == new).count();
-        let (mut retained, mut moved) = (
-            Shard::with_capacity(source.hashes.len() - moved_count),
-            Shard::with_capacity(moved_count),
-        );
+        let mut retained = Shard::with_capacity(source.hashes.len() - moved_count);
+        let mut moved = Shard::with_capacity(moved_count);
         for (hash, slot) in source.hashes.into_iter().zip(source.slots) {
             let target = if self.shard_of(hash) == new { &mut moved } else { &mut retained };
             target.push(hash, slot);
@@ -245,7 +243,8 @@ mod tests {
 
     #[test]
     fn behaves_as_a_map_and_clones_are_isolated() {
-        let (mut shards, mut model) = (Shards::default(), BTreeMap::new());
+        let mut shards = Shards::default();
+        let mut model = BTreeMap::new();
         let mut snapshots = Vec::new();
         let mut seed = 7u64;
         for step in 0..20_000 {

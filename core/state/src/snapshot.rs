@@ -71,7 +71,8 @@ impl StateMachine {
     /// Equal states have equal digests, and different states have different digests unless the
     /// hashes collide. The digest is updated incrementally, so this call is cheap.
     pub fn digest(&self) -> u64 {
-        let (tree, sessions) = (self.tree.fingerprint(), self.sessions.fingerprint());
+        let tree = self.tree.fingerprint();
+        let sessions = self.sessions.fingerprint();
         let pending = fingerprint::pending(self.pending.as_ref());
         fingerprint::combine(tree, sessions, self.last_zxid, pending)
     }
@@ -217,7 +218,8 @@ impl Iterator for Walk {
             let level = self.stack.last_mut()?;
             if let Some((path, node)) = level.loaded.next() {
                 if node.children.is_some() {
-                    let (children, loaded) = (node.children.clone(), IntoIter::default());
+                    let children = node.children.clone();
+                    let loaded = IntoIter::default();
                     self.stack.push(Level { children, next_chunk: 0, loaded });
                 }
                 return Some((path, node));

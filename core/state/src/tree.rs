@@ -185,7 +185,8 @@ impl Tree {
     ) -> Option<(&ArcStr, &Node)> {
         let (key, node) = self.nodes.get_mut(path)?;
         record_update(&mut self.undo, key, node, &Link::Keep);
-        let (bytes, before) = (node.data_length() as u64, HashedFields::of(node));
+        let bytes = node.data_length() as u64;
+        let before = HashedFields::of(node);
         let node = Arc::make_mut(node);
         self.meter.remove(path, node);
         let old_acl = Arc::as_ptr(&node.acl);
@@ -283,7 +284,8 @@ impl Tree {
             self.quotas.count_path(path, if new.is_some() { 1 } else { -1 });
             self.queue_candidates.track(path, new.is_some());
         }
-        let (before, after) = (old.map_or(0, |n| n.owner), new.map_or(0, |n| n.owner));
+        let before = old.map_or(0, |n| n.owner);
+        let after = new.map_or(0, |n| n.owner);
         if before == after {
             return;
         }

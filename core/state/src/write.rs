@@ -30,7 +30,9 @@ impl StateMachine {
     pub(crate) fn write(&mut self, write: &mut Write<'_>, op: &Op) -> Result<OpOutcome, ErrorCode> {
         match op {
             Op::Create { path, data, acl, flags, kind } => {
-                let (data, flags, kind) = (data.as_deref(), *flags, *kind);
+                let data = data.as_deref();
+                let flags = *flags;
+                let kind = *kind;
                 self.create(write, &CreateParams { path, data, acl, flags, kind })
             }
             Op::Delete { path, version } => self.delete(write, path, *version),
@@ -93,14 +95,16 @@ impl StateMachine {
             owner: owner.encode(),
             children: None,
         };
-        let (stat, own_acl) = (node.stat(), node.acl.clone());
+        let stat = node.stat();
+        let own_acl = node.acl.clone();
         let zxid = write.zxid;
         let parent = self.tree.insert(&path, parent_path, node, |parent| {
             // Once a counter that is not wide reaches `i32::MAX`, we stop updating both the
             // counter and `pzxid`. ZooKeeper behaves the same way, because it ignores an update
             // that would wrap the counter to a smaller value.
             if parent.advance_counter(1) {
-                (parent.pzxid, parent.skipped) = (zxid, 0);
+                parent.pzxid = zxid;
+                parent.skipped = 0;
             }
         });
         write.event(TreeEventKind::Created, &path, &own_acl);
@@ -139,7 +143,8 @@ impl StateMachine {
         let Ok(parent_path) = parent_of(path) else { return };
         let zxid = write.zxid;
         let change = |parent: &mut Node| {
-            (parent.pzxid, parent.skipped) = (parent.pzxid.max(zxid), 0);
+            parent.pzxid = parent.pzxid.max(zxid);
+            parent.skipped = 0;
         };
         let Some(removed) = self.tree.remove(path, parent_path, change) else { return };
         write.event(TreeEventKind::Deleted, &removed.path, &removed.node.acl);

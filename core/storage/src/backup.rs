@@ -194,7 +194,9 @@ impl Attempt<'_> {
         let Some(latest) = self.folder.manifest.ranges.last().cloned() else {
             return Ok((BackupOutcome::Created, self.start_range(&tip)?));
         };
-        let (backup, theirs, ours) = (self.folder.view(&latest), tip.range.last, latest.last);
+        let backup = self.folder.view(&latest);
+        let theirs = tip.range.last;
+        let ours = latest.last;
         let shared = shares_history(self.source, &tip, &backup, &latest);
         let order = (theirs.term, theirs.index).cmp(&(ours.term, ours.index));
         let conflicts = shared == Some(false) || theirs.index > ours.index && order.is_lt();
@@ -205,8 +207,9 @@ impl Attempt<'_> {
             (Err(error), _) if order.is_lt() || !error.is_damage() => return Err(error.into()),
             (Err(error), _) => format!("the latest range is damaged ({})", error.without_remedy()),
             (Ok(()), Ordering::Less) => {
-                let (source, theirs, ours) =
-                    (self.source.path().display(), theirs.index, ours.index);
+                let source = self.source.path().display();
+                let theirs = theirs.index;
+                let ours = ours.index;
                 self.warnings.push(format!(
                     "{source} ends at record {theirs} and the backup at record {ours}, so nothing \
                      was copied; back up a server that is up to date"
@@ -277,7 +280,8 @@ impl Attempt<'_> {
         tip: &Stretch,
         snapshots: &[SnapshotId],
     ) -> Attempted<RestorableRange> {
-        let (source, base) = (self.source, range.last);
+        let source = self.source;
+        let base = range.last;
         let changed = || Error::incomplete(source.path(), "the log changed while it was copied");
         // If the server replaces the end of its log during a read, that read can mix old and new
         // records. The records are only consistent if both reads saw the same terms.
@@ -319,7 +323,8 @@ impl Attempt<'_> {
 
     fn commit(self, outcome: BackupOutcome, range: RestorableRange) -> Result<BackupReport> {
         let Attempt { folder, warnings, .. } = self;
-        let (first, last) = (range.first.index.max(1), range.last.index);
+        let first = range.first.index.max(1);
+        let last = range.last.index;
         let mut manifest = folder.manifest.clone();
         if !matches!(outcome, BackupOutcome::Created | BackupOutcome::NewRange) {
             manifest.ranges.pop();
@@ -383,7 +388,8 @@ fn check_restorable(view: &Inspection, range: &RestorableRange) -> Result<()> {
         Some(error) => Err(error),
         None if read.last == range.last => Ok(()),
         None => {
-            let (found, listed) = (read.last.index, range.last.index);
+            let found = read.last.index;
+            let listed = range.last.index;
             let reason = format!("the log ends at record {found} instead of record {listed}");
             Err(Error::incomplete(view.path(), reason))
         }

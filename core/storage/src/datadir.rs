@@ -568,7 +568,8 @@ pub(crate) fn read_identity(
         }
         found
     };
-    let (note, log) = (optional("note "), optional("log "));
+    let note = optional("note ");
+    let log = optional("log ");
     if !has_valid_checksum(&text) {
         return Err(corrupt("checksum mismatch"));
     }

@@ -80,7 +80,9 @@ impl FileSystem for OsFileSystem {
 
     fn status(&self, path: &Path) -> io::Result<FileStatus> {
         let metadata = fs::metadata(path)?;
-        let (device, inode, size) = (metadata.dev(), metadata.ino(), metadata.len());
+        let device = metadata.dev();
+        let inode = metadata.ino();
+        let size = metadata.len();
         Ok(FileStatus { device, inode, size, modified: metadata.modified().ok() })
     }
 
@@ -133,7 +135,8 @@ struct OsFile {
 
 impl OsFile {
     fn new(file: fs::File) -> OsFile {
-        let (is_dirty, syncer) = (AtomicBool::new(true), Mutex::new(None));
+        let is_dirty = AtomicBool::new(true);
+        let syncer = Mutex::new(None);
         OsFile { file: Arc::new(file), is_dirty, syncer }
     }
 }
@@ -170,7 +173,8 @@ impl File for OsFile {
         if cfg!(target_os = "macos") {
             return self.file.set_len(size);
         }
-        let (file, flags) = (&self.file, FallocateFlags::empty());
+        let file = &self.file;
+        let flags = FallocateFlags::empty();
         preallocate(file, size, || {
             rustix::fs::fallocate(file, flags, current_size, size - current_size)
         })

@@ -98,7 +98,8 @@ impl Inspection {
 
     /// Returns a view of the backup at `path`, as `manifest` describes it.
     pub(crate) fn of_backup(fs: Arc<dyn FileSystem>, path: &Path, manifest: Manifest) -> Self {
-        let (identity, log) = (manifest.identity(), path.join(datadir::LOG_SUBDIR));
+        let identity = manifest.identity();
+        let log = path.join(datadir::LOG_SUBDIR);
         let manifest = Some(Arc::new(manifest));
         Self { fs, path: path.to_owned(), identity, log, manifest, scope: None }
     }
@@ -180,7 +181,9 @@ impl Inspection {
     ) -> Result<SegmentContents> {
         let (segment, bytes) = self.read_segment(number).and_then(Segment::check_header)?;
         if let Some(before) = before {
-            let (path, number, last) = (&*before.path, before.number, before.last());
+            let path = &*before.path;
+            let number = before.number;
+            let last = before.last();
             recovery::check_continuity(&segment, Some(PreviousSegment { path, number, last }))?;
         }
         contents(segment, &bytes, is_last)
@@ -279,7 +282,8 @@ fn contents(mut segment: Segment, bytes: &Bytes, is_last: bool) -> Result<Segmen
 /// A running server may append records while we read the file. Our first read can then miss a
 /// record but include the records after it. Such a gap looks like corruption.
 fn was_appended_concurrently(segment: &Segment) -> Result<bool> {
-    let (from, path) = (u64::from(segment.end), &segment.path);
+    let from = u64::from(segment.end);
+    let path = &segment.path;
     let size = segment.file.size().context("read the size of", path)?.saturating_sub(from);
     let mut bytes = vec![0; usize::try_from(size).unwrap_or(0)];
     segment.file.read_at(&mut bytes, from).context("read", path)?;

@@ -183,7 +183,8 @@ impl Log {
         self.check_not_poisoned()?;
         let mut last = self.last_index();
         for record in records {
-            let (size, limit) = (record.data.len(), MAX_RECORD_DATA);
+            let size = record.data.len();
+            let limit = MAX_RECORD_DATA;
             if size > limit {
                 return Err(Error::TooLarge { what: "a log record", size, limit });
             }
@@ -256,7 +257,8 @@ impl Log {
     /// Returns [`Error::OutOfRange`] if the log does not contain the whole range,
     /// [`Error::Corrupt`] if a record is corrupt, and [`Error::Io`] if a read fails.
     pub fn read(&self, low: u64, high: u64, max_bytes: u64) -> Result<Vec<Record>> {
-        let (first, last) = (self.first_index(), self.last_index());
+        let first = self.first_index();
+        let last = self.last_index();
         if low >= high {
             return Ok(Vec::new());
         }
@@ -287,7 +289,8 @@ impl Log {
     /// [`Error::Io`] and poisons the log if a file operation fails.
     pub fn truncate_after(&mut self, index: u64) -> Result<()> {
         self.check_not_poisoned()?;
-        let (first, last) = (self.first_index(), self.last_index());
+        let first = self.first_index();
+        let last = self.last_index();
         if index + 1 < first {
             return Err(Error::OutOfRange { index, first, last });
         }
@@ -419,8 +422,8 @@ impl Log {
         let mut buffer = std::mem::take(&mut self.buffer);
         let written = buffer.len() as u32;
         buffer.extend_from_slice(&END_MARK);
-        let (preallocation, limit) =
-            (u64::from(self.options.room_bytes), self.options.segment_bytes);
+        let preallocation = u64::from(self.options.room_bytes);
+        let limit = self.options.segment_bytes;
         let segment = self.last_segment();
         let needed = u64::from(segment.end) + buffer.len() as u64;
         if needed > segment.allocated {
@@ -453,7 +456,8 @@ impl Log {
 
     /// Records a completed sync of the last segment, which supersedes any background sync.
     fn set_durable(&mut self, end: u32) {
-        (self.durable, self.syncing) = (end, None);
+        self.durable = end;
+        self.syncing = None;
     }
 
     /// Closes the last segment and starts a new one at index `next`.
@@ -470,7 +474,8 @@ impl Log {
     }
 
     fn add_segment(&mut self, number: u64, first: u64) -> Result<()> {
-        let (fs, dir) = (&*self.fs, &self.dir);
+        let fs = &*self.fs;
+        let dir = &self.dir;
         let spare = match self.spares.pop() {
             Some(spare) => spare,
             None => {

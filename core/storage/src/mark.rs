@@ -94,7 +94,8 @@ impl SyncMark {
     /// Durably sets the mark of the data directory `dir` to `value`.
     pub(crate) fn open(fs: Arc<dyn FileSystem>, dir: &Path, value: Marked) -> Result<SyncMark> {
         let file = Mutex::new(open_or_create(&*fs, dir)?);
-        let (current, durable) = (Mutex::new(value), Mutex::new(None));
+        let current = Mutex::new(value);
+        let durable = Mutex::new(None);
         let mark = SyncMark { fs, dir: dir.to_owned(), current, durable, file };
         mark.flush()?;
         Ok(mark)
@@ -124,7 +125,8 @@ impl SyncMark {
         if (current.term, current.vote) == (term, vote) {
             return Ok(());
         }
-        (current.term, current.vote) = (term, vote);
+        current.term = term;
+        current.vote = vote;
         drop(current);
         self.flush()
     }

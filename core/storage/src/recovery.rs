@@ -173,7 +173,8 @@ fn repair_last_segment(segment: &mut Segment, bytes: &Bytes, durable: u32) -> Re
 /// a valid record after an unreadable one. We only report corruption if a later record shows that
 /// the unreadable record had already been synced.
 pub(crate) fn check_torn_tail(segment: &Segment, bytes: &Bytes) -> Result<()> {
-    let (end, unreadable) = (segment.end as usize, segment.last() + 1);
+    let end = segment.end as usize;
+    let unreadable = segment.last() + 1;
     // Many byte sequences can look like a record header. A reused segment file is full of old
     // records, and client data can imitate headers. Verifying the checksum of every such header
     // could take so long that the server never starts. We therefore limit the number of bytes that

@@ -76,7 +76,8 @@ impl Register {
         if self.is_poisoned {
             return Err(Error::Poisoned { path: self.path.clone() });
         }
-        let (size, limit) = (value.len(), MAX_FILE - HEADER);
+        let size = value.len();
+        let limit = MAX_FILE - HEADER;
         if size > limit {
             return Err(Error::TooLarge { what: "a register value", size, limit });
         }

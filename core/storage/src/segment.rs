@@ -89,7 +89,8 @@ impl Segment {
         file.sync().context("sync", &temporary)?;
         fs.rename(&temporary, &path).context("rename", &temporary)?;
         fs.sync_dir(dir).context("sync", dir)?;
-        let (offsets, end) = (Vec::new(), HEADER);
+        let offsets = Vec::new();
+        let end = HEADER;
         Ok(Self { number, first, path, file, offsets, end, allocated, cluster })
     }
 
@@ -168,7 +169,9 @@ impl Segment {
         let mut bytes = vec![0; length];
         file.read_at(&mut bytes, 0).context("read", &path)?;
         let bytes = Bytes::from(bytes);
-        let (first, offsets, end) = (1, Vec::new(), HEADER);
+        let first = 1;
+        let offsets = Vec::new();
+        let end = HEADER;
         Ok((Self { number, first, path, file, offsets, end, allocated, cluster }, bytes))
     }
 

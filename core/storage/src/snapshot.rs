@@ -153,7 +153,8 @@ impl SnapshotStore {
     /// created.
     pub fn create(&self, id: SnapshotId, note: &[u8]) -> Result<SnapshotWriter> {
         if note.len() > MAX_NOTE {
-            let (size, limit) = (note.len(), MAX_NOTE);
+            let size = note.len();
+            let limit = MAX_NOTE;
             return Err(Error::TooLarge { what: "a snapshot note", size, limit });
         }
         let number = self.next_writer_id.fetch_add(1, Ordering::Relaxed);
@@ -163,7 +164,10 @@ impl SnapshotStore {
         buffer.put_slice(&header(MAGIC_UNCOMPRESSED, self.cluster, id, note));
         buffer.put_slice(note);
         let store = self.clone();
-        let (written, blocks, bytes, is_finished) = (0, 0, 0, false);
+        let written = 0;
+        let blocks = 0;
+        let bytes = 0;
+        let is_finished = false;
         Ok(SnapshotWriter {
             store,
             id,
@@ -331,7 +335,8 @@ impl SnapshotWriter {
     /// Returns [`Error::TooLarge`] if `data` exceeds [`MAX_BLOCK`] bytes, or [`Error::Io`] if a
     /// write or sync fails.
     pub fn write_block(&mut self, data: &[u8]) -> Result<()> {
-        let (size, limit) = (data.len(), MAX_BLOCK);
+        let size = data.len();
+        let limit = MAX_BLOCK;
         if size > limit {
             return Err(Error::TooLarge { what: "a snapshot block", size, limit });
         }
@@ -432,7 +437,8 @@ impl SnapshotReader {
             bytes.copy_from_slice(&head[at..at + 8]);
             u64::from_le_bytes(bytes)
         };
-        let (cluster, id) = (number(8), SnapshotId { index: number(16), term: number(24) });
+        let cluster = number(8);
+        let id = SnapshotId { index: number(16), term: number(24) };
         if head != header(magic, cluster, id, &note) {
             return Err(Error::corrupt(
                 path,
@@ -440,8 +446,12 @@ impl SnapshotReader {
                 "the checksum of the snapshot header does not match",
             ));
         }
-        let (at, note, path) = ((HEADER + length) as u64, note.into(), path.to_owned());
-        let (blocks, bytes, ended) = (0, 0, false);
+        let at = (HEADER + length) as u64;
+        let note = note.into();
+        let path = path.to_owned();
+        let blocks = 0;
+        let bytes = 0;
+        let ended = false;
         Ok(Self { id, cluster, note, path, file, size, at, blocks, bytes, ended })
     }
 

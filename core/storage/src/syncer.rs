@@ -28,7 +28,8 @@ pub(crate) struct Syncer {
 
 impl Syncer {
     pub(crate) fn new(file: Arc<File>) -> io::Result<Syncer> {
-        let ((requests, request_rx), (result_tx, results)) = (channel(), channel());
+        let (requests, request_rx) = channel();
+        let (result_tx, results) = channel();
         let waker = Arc::new(Mutex::new(None::<Waker>));
         let waiting = waker.clone();
         let work = move || {

@@ -46,7 +46,8 @@ impl Container {
 }
 
 fn own_limit() -> Option<(u64, Group)> {
-    let (groups, mounts) = (read_lossy("/proc/self/cgroup")?, read_lossy("/proc/self/mountinfo")?);
+    let groups = read_lossy("/proc/self/cgroup")?;
+    let mounts = read_lossy("/proc/self/mountinfo")?;
     // Version 1 reports a huge number if there is no limit.
     lowest_limit(&groups, &mounts).filter(|(limit, _)| machine_memory().is_none_or(|m| *limit < m))
 }
@@ -222,7 +223,8 @@ mod tests {
             ("app/memory.stat", "inactive_file 1\ntotal_inactive_file 20"),
         ];
         let find = |own, options| find(own, r"/pod\134x2d1", options, &files);
-        let (own, memory) = ("5:cpu:/\n4:blkio,memory:/pod\\x2d1/app\n", "cgroup cgroup rw,memory");
+        let own = "5:cpu:/\n4:blkio,memory:/pod\\x2d1/app\n";
+        let memory = "cgroup cgroup rw,memory";
         assert_eq!(find(own, memory), Some((600, Some(30))));
         assert_eq!(find("4:memory:/elsewhere/app\n", memory), Some((800, None)));
         assert_eq!(find(own, "cgroup cgroup rw,cpu"), None);

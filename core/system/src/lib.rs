@@ -99,7 +99,8 @@ mod tests {
         let line = BufReader::new(shell.stdout.take().unwrap()).lines().next().unwrap().unwrap();
         let child = Pid::from_child(&shell);
         let grandchild = Pid::from_raw(line.parse().unwrap()).unwrap();
-        let (direct, all) = (children(child), descendants(getpid(), &[]));
+        let direct = children(child);
+        let all = descendants(getpid(), &[]);
         let others = descendants(getpid(), &[child]);
         assert!(start_time(getpid()).unwrap() <= start_time(child).unwrap());
         kill_process(grandchild, Signal::KILL).unwrap();
@@ -116,7 +117,8 @@ mod tests {
     fn memory_is_reported_in_bytes() {
         const SIZE: u64 = 32 << 20;
         let _filled = black_box(vec![1_u8; SIZE as usize]);
-        let (usage, machine) = (usage().unwrap(), machine_memory().unwrap());
+        let usage = usage().unwrap();
+        let machine = machine_memory().unwrap();
         assert!((SIZE..machine).contains(&private_memory(getpid()).unwrap()));
         assert!((SIZE / 8..machine).contains(&proportional_memory(getpid()).unwrap()));
         assert!((SIZE..usage.virtual_bytes).contains(&usage.resident_bytes), "{usage:?}");

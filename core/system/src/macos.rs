@@ -53,7 +53,8 @@ pub fn usage() -> Option<ProcessUsage> {
 /// footprint includes compressed pages, and excludes unmodified pages of mapped files.
 pub fn private_memory(process: Pid) -> Option<u64> {
     let mut usage = MaybeUninit::<libc::rusage_info_v0>::uninit();
-    let (id, buffer) = (process.as_raw_pid(), usage.as_mut_ptr().cast());
+    let id = process.as_raw_pid();
+    let buffer = usage.as_mut_ptr().cast();
     // SAFETY: This flavor writes a whole `rusage_info_v0` if the call succeeds. Despite its
     // declared type, the last argument points directly to that struct.
     unsafe {
@@ -167,7 +168,8 @@ pub fn find_process_using(files: &[&Path]) -> Option<Pid> {
 /// Fails if `socket` is not a TCP socket.
 pub fn set_ack_timeout(socket: BorrowedFd<'_>, timeout: Duration) -> io::Result<()> {
     let seconds = c_int::try_from(timeout.as_millis().div_ceil(1_000)).unwrap_or(c_int::MAX);
-    let (value, size) = ((&raw const seconds).cast(), size_of_val(&seconds) as libc::socklen_t);
+    let value = (&raw const seconds).cast();
+    let size = size_of_val(&seconds) as libc::socklen_t;
     // SAFETY: `value` points to `size` bytes.
     let status = unsafe {
         libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, TCP_RXT_CONNDROPTIME, value, size)
@@ -202,7 +204,8 @@ fn list_ids(fill: impl Fn(*mut c_void, c_int) -> c_int) -> Vec<Pid> {
 /// `T` must be the struct that belongs to `flavor`.
 unsafe fn process_info<T>(process: Pid, flavor: c_int) -> Option<T> {
     let mut info = MaybeUninit::<T>::uninit();
-    let (buffer, size) = (info.as_mut_ptr().cast(), c_int::try_from(size_of::<T>()).ok()?);
+    let buffer = info.as_mut_ptr().cast();
+    let size = c_int::try_from(size_of::<T>()).ok()?;
     // SAFETY: The call writes at most `size` bytes, and returns how many it has written.
     unsafe {
         let written = libc::proc_pidinfo(process.as_raw_pid(), flavor, 0, buffer, size);
@@ -213,7 +216,8 @@ unsafe fn process_info<T>(process: Pid, flavor: c_int) -> Option<T> {
 /// Reads an unsigned kernel variable of 32 or 64 bits.
 fn sysctl(name: &CStr) -> Option<u64> {
     let mut bytes = [0; 8];
-    let (buffer, mut size) = (bytes.as_mut_ptr().cast(), bytes.len());
+    let buffer = bytes.as_mut_ptr().cast();
+    let mut size = bytes.len();
     // SAFETY: `name` is a C string, and the call writes at most `size` bytes.
     let status =
         unsafe { libc::sysctlbyname(name.as_ptr(), buffer, &raw mut size, ptr::null_mut(), 0) };

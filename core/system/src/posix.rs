@@ -61,7 +61,8 @@ pub(crate) fn signal_handler(signal: libc::c_int) -> libc::sighandler_t {
 /// Returns the stack size of a pthread with default attributes in bytes, or 0 if it is unknown.
 #[allow(unsafe_code, reason = "no safe wrapper reads the default attributes of a thread")]
 pub fn default_stack_size() -> usize {
-    let (mut attributes, mut size) = (MaybeUninit::uninit(), 0);
+    let mut attributes = MaybeUninit::uninit();
+    let mut size = 0;
     // SAFETY: The attributes are only used after they have been initialised.
     unsafe {
         if libc::pthread_attr_init(attributes.as_mut_ptr()) == 0 {

@@ -192,7 +192,8 @@ impl Caller {
         let named = header.strip_prefix("digest ").and_then(|rest| rest.split_once(':'));
         let certified = self.certificate_ids.last().map_or("", |id| &id.id);
         let user = named.map_or(certified, |(user, _)| user);
-        let (user, address) = (String::from_iter(user.chars().take(MAX_USER_LEN)), self.address);
+        let user = String::from_iter(user.chars().take(MAX_USER_LEN));
+        let address = self.address;
         if shared.statistics.login_log.allows(&format!("{address} {user}")) {
             tracing::warn!(%address, user, "a login to the console or the admin server failed");
         }

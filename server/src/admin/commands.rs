@@ -149,7 +149,8 @@ impl Command {
 }
 
 async fn fields(name: &str, shared: &Shared, mode: &str, query: &Query) -> Result<Fields, String> {
-    let (connections, statistics) = (&shared.connections, &shared.statistics);
+    let connections = &shared.connections;
+    let statistics = &shared.statistics;
     Ok(match name {
         "configuration" => configuration(shared),
         "connection_stat_reset" => {

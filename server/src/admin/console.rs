@@ -169,7 +169,8 @@ fn list_routes() -> Value {
 
 impl Console {
     pub(super) fn new(shared: Arc<Shared>, serve_local: ServeLocal) -> Console {
-        let (history, throughput) = (History::default(), Throughput::new(&shared));
+        let history = History::default();
+        let throughput = Throughput::new(&shared);
         let queue_readers = Arc::new(Semaphore::new(MAX_QUEUE_READERS));
         Console { shared, serve_local, history, throughput, queue_readers }
     }

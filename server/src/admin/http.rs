@@ -137,9 +137,11 @@ impl HttpPort {
         let port = Port::new(self.listener, PortKind::Http, &shared.config);
         loop {
             let (socket, peer) = port.accept(None).await;
-            let (shared, tls) = (shared.clone(), self.tls.clone());
+            let shared = shared.clone();
+            let tls = self.tls.clone();
             let exporter = exporter.clone();
-            let (rate_limits, console) = (rate_limits.clone(), console.clone());
+            let rate_limits = rate_limits.clone();
+            let console = console.clone();
             let serve = move |activity| async move {
                 HttpConnection { shared, service, peer, activity, rate_limits, console, exporter }
                     .handle(tls.as_deref(), socket)
@@ -155,7 +157,8 @@ impl HttpPort {
 /// Teams log in with the certificates of their clients, so the port then verifies an optional
 /// certificate as a client port does. `admin.needClientAuth` keeps its own rule, which is stricter.
 fn admin_tls(config: &Config) -> Option<Tls> {
-    let (mut tls, clients) = (config.admin.tls(&config.peer_tls.tls)?, &config.tls);
+    let mut tls = config.admin.tls(&config.peer_tls.tls)?;
+    let clients = &config.tls;
     let has_client_certificates = clients.is_on() && clients.client_auth != ClientAuth::None;
     let admits_teams = Settings::from(config).console_team_login;
     if admits_teams && has_client_certificates && !config.admin.need_client_auth {
@@ -252,7 +255,8 @@ impl HttpConnection {
 
     /// Routes a request to the admin server.
     async fn respond(&self, caller: &Caller, request: Request<Incoming>) -> Reply {
-        let (shared, path) = (&*self.shared, request.uri().path());
+        let shared = &*self.shared;
+        let path = request.uri().path();
         if let LIVE | READY = path {
             return health(if path == LIVE {
                 health::check_live(shared)

@@ -169,13 +169,15 @@ fn budgets(set: &mut MetricSet, shared: &Shared) {
     set.integer("data_bytes", data.used());
     set.integer("data_bytes_limit", if data.limit() == 0 { i64::MAX } else { data.limit() });
     set.add("writes_rejected", Value::Counter(data.refusals()));
-    let (unread, partial) = (shared.connections.unread(), shared.request_memory.budget());
+    let unread = shared.connections.unread();
+    let partial = shared.request_memory.budget();
     set.integer("unread_bytes", unread.used());
     set.integer("unread_bytes_limit", unread.limit());
     set.integer("partial_request_bytes", partial.used());
     set.integer("partial_request_bytes_limit", partial.limit());
     let watches = shared.connections.watches();
-    let (used, limit) = (watches.bytes(), watches.memory_limit());
+    let used = watches.bytes();
+    let limit = watches.memory_limit();
     drop(watches);
     set.integer("watch_bytes", used);
     set.integer("watch_bytes_limit", if limit == 0 { usize::MAX } else { limit });
@@ -185,7 +187,8 @@ fn budgets(set: &mut MetricSet, shared: &Shared) {
 
 /// Adds the metrics that only exist in an ensemble.
 fn ensemble<'a>(set: &mut MetricSet<'a>, shared: &'a Shared, mode: &str) {
-    let (members, statistics) = (shared.members(), &shared.statistics);
+    let members = shared.members();
+    let statistics = &shared.statistics;
     set.integer("pending_syncs", statistics.pending_syncs.load(Relaxed));
     set.add("looking_count", Value::Counter(statistics.elections.summary.count()));
     set.add("election_time", Value::Basic(&statistics.elections));

@@ -55,7 +55,8 @@ impl Exporter {
 
     /// Renders the metrics. If `may_see_names` is `false`, omits the metrics that name znodes.
     pub(super) async fn text(&self, may_see_names: bool) -> io::Result<String> {
-        let (shared, queues) = (&*self.shared, self.queues.clone());
+        let shared = &*self.shared;
+        let queues = self.queues.clone();
         let mut exposition = match may_see_names {
             true => shared.environment.offload(move || queues.export()).await?,
             false => queues.export_without_names(),
@@ -151,7 +152,8 @@ mod tests {
 
     #[test]
     fn histogram_sums_include_fractions_of_a_millisecond() {
-        let (values, mut exposition) = (Quantiles::default(), Exposition::default());
+        let values = Quantiles::default();
+        let mut exposition = Exposition::default();
         add_summary(&mut exposition, Family("empty", ""), &values, &[0.5]);
         values.add_durations(Duration::from_micros(250), 2);
         values.add_durations(Duration::from_micros(3_900), 1);

@@ -65,7 +65,8 @@ impl Transfer {
         query: &Query,
         request: Request<Incoming>,
     ) -> Reply {
-        let (admin, statistics) = (&shared.config.admin, &shared.statistics);
+        let admin = &shared.config.admin;
+        let statistics = &shared.statistics;
         let limited = match self {
             Transfer::Snapshot => &statistics.snapshots_limited,
             Transfer::Restore => &statistics.restores_limited,

@@ -105,7 +105,8 @@ async fn find_leader(
     acceptor: &Acceptor,
     claim: &Claim,
 ) -> Result<(ClusterInfo, ConfirmedLeader), ServerError> {
-    let (config, environment) = (&shared.config, &shared.environment);
+    let config = &shared.config;
+    let environment = &shared.environment;
     let cluster_info = match claim.identity() {
         Some(identity) => ClusterInfo::decode(identity, &config.data_dir)?,
         None => rediscover(shared, acceptor, claim).await?,
@@ -125,7 +126,8 @@ async fn rediscover(
     acceptor: &Acceptor,
     claim: &Claim,
 ) -> Result<ClusterInfo, ServerError> {
-    let (config, environment) = (&shared.config, &shared.environment);
+    let config = &shared.config;
+    let environment = &shared.environment;
     let marked = claim.marked().ok();
     let unused_cluster = log_store::new_cluster(environment.random()?);
     loop {

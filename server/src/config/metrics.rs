@@ -40,7 +40,8 @@ impl Default for Metrics {
 impl Metrics {
     /// Returns the `host:port` to listen on, or `None` if the endpoint is disabled.
     pub(crate) fn listen(&self) -> Option<String> {
-        let (host, port) = (Some(self.host.clone()), Some(i32::from(self.port)));
+        let host = Some(self.host.clone());
+        let port = Some(i32::from(self.port));
         self.enabled.then(|| Listen { host, port }.into_address())
     }
 

@@ -32,9 +32,11 @@ impl Config {
     /// cannot be read.
     pub fn parse(text: &str, name: &str) -> Result<Config, ServerError> {
         let mut config = Config { tick_time_ms: 3000, ..Config::exposed() };
-        let (mut plain, mut secure) = (Listen::default(), Listen::default());
+        let mut plain = Listen::default();
+        let mut secure = Listen::default();
         let mut dynamic = None;
-        (config.origins.file, config.origins.text) = (Some(name.to_owned()), text.to_owned());
+        config.origins.file = Some(name.to_owned());
+        config.origins.text = text.to_owned();
         properties::for_each(text, name, |setting| {
             let mut effect = Effect::Applied;
             match setting.key {

@@ -93,7 +93,8 @@ fn parse(text: &str) -> Result<Vec<Property>, usize> {
         if matches!(first, "" | "\\") || first.starts_with(['#', '!']) {
             continue;
         }
-        let (mut logical_line, mut end) = (first.to_owned(), index + 1);
+        let mut logical_line = first.to_owned();
+        let mut end = index + 1;
         while is_continued(&logical_line) {
             logical_line.pop();
             let Some((index, next)) = lines.next() else { break };

@@ -134,7 +134,8 @@ impl Sasl {
             "EnsembleAuthenticationProvider" => drop(self.providers.insert("ensemble".to_owned())),
             "DigestAuthenticationProvider" | "IPAuthenticationProvider" => {}
             _ => {
-                let (place, class) = (setting.place, setting.value);
+                let place = setting.place;
+                let class = setting.value;
                 tracing::warn!("{place}: ignoring authProvider.{name}: cannot load {class}");
             }
         }

@@ -70,7 +70,8 @@ impl<'a> Setting<'a> {
     /// Returns `meaning`, which is what ZooKeeper takes the value to be. Logs a warning unless the
     /// value is the word for that meaning. `words` are those for `false` and for `true`.
     pub(crate) fn lenient_bool(&self, meaning: bool, words: [&str; 2]) -> bool {
-        let ([no, yes], word) = (words, words[usize::from(meaning)]);
+        let [no, yes] = words;
+        let word = words[usize::from(meaning)];
         if !self.value.eq_ignore_ascii_case(word) {
             let Setting { place, key, value } = self;
             tracing::warn!(

@@ -205,7 +205,8 @@ impl Tls {
                 }
             }
             "ssl.enabledProtocols" => {
-                (self.protocols, self.has_enabled_protocols) = (protocols(setting)?, true);
+                self.protocols = protocols(setting)?;
+self.has_enabled_protocols = true;
             }
             "ssl.ciphersuites" => self.cipher_suites = split_list(setting.value),
             "ssl.handshakeDetectionTimeoutMillis" => {

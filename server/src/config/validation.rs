@@ -142,7 +142,8 @@ mod tests {
     #[test]
     fn directories_must_exist_without_autocreate() {
         let dir = tempfile::tempdir().unwrap();
-        let (existing, missing) = (dir.path().display(), dir.path().join("missing"));
+        let existing = dir.path().display();
+        let missing = dir.path().join("missing");
         let missing = missing.display();
         assert_eq!(check(&format!("dataDir={existing}\ndatadir.autocreate=false")), Ok(()));
         for text in

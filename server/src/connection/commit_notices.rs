@@ -66,7 +66,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn request_waits_for_the_announced_commit_but_not_for_later_ones() {
-        let (notices, start) = (CommitNotices::default(), Instant::now());
+        let notices = CommitNotices::default();
+        let start = Instant::now();
         notices.announce(5);
         let apply = async {
             for index in [4, 5] {

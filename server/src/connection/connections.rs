@@ -106,7 +106,8 @@ impl Connections {
         wall_ms: i64,
     ) -> Option<Arc<Connection>> {
         let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
-        let (limit, charge) = (limits.unread_bytes, Charge::new(&self.unread));
+        let limit = limits.unread_bytes;
+        let charge = Charge::new(&self.unread);
         let connection = Arc::new(Connection::new(id, peer, auth, limit, charge, wall_ms));
         lock(&self.table).admit(&connection, limits).then_some(connection)
     }

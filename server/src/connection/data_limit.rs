@@ -103,7 +103,8 @@ impl DataLimit {
 
     /// Logs a warning, at most once a minute, if the data is near the limit.
     pub(crate) fn warn_if_near(&self, now_ms: i64) {
-        let (used, limit) = (self.used(), self.limit);
+        let used = self.used();
+        let limit = self.limit;
         let is_near = limit > 0 && used > self.warning_level();
         if is_near && self.warning_log.allows_every(WARNING_INTERVAL_MS, now_ms) {
             tracing::warn!(
@@ -199,11 +200,14 @@ impl DataLimit {
             return Ok(at_most);
         }
         let state = state();
-        let (footprint, growth) = (state.footprint(), state.growth(ops, ids));
+        let footprint = state.footprint();
+        let growth = state.growth(ops, ids);
         // Reading this under the state lock ensures that no write is missing from both numbers.
         let reserved = self.reserved.load(Relaxed);
         drop(state);
-        let (used, limit, added) = (footprint.total(), self.limit, growth.change.total().max(0));
+        let used = footprint.total();
+        let limit = self.limit;
+        let added = growth.change.total().max(0);
         if !self.fits(footprint, reserved, &growth) {
             self.refusals.add(1);
             if self.refusal_log.allows(now_ms) {
@@ -227,7 +231,8 @@ impl DataLimit {
     }
 
     fn fits(&self, footprint: Footprint, reserved: i64, growth: &Growth) -> bool {
-        let (limit, change) = (self.limit, growth.change);
+        let limit = self.limit;
+        let change = growth.change;
         let after = footprint.total() + reserved + change.total();
         if change.total() <= 0 || after <= limit {
             return true;
@@ -236,7 +241,8 @@ impl DataLimit {
             return false;
         }
         let is_update = growth.deletes || (1..=SMALL_UPDATE_BYTES).contains(&change.stored);
-        let (reserve_end, share) = (limit + limit / 2, limit / 16);
+        let reserve_end = limit + limit / 2;
+        let share = limit / 16;
         let ceiling = match change.total() <= growth.changed as i64 * SLIGHT_GROWTH_BYTES {
             true => reserve_end.max(self.loaded.load(Relaxed)) + share,
             false => reserve_end,

@@ -114,7 +114,8 @@ mod tests {
     use super::*;
 
     fn lease() -> Lease {
-        let (virtual_clock, renewed) = (Some(ServerClock::start()), Notify::new());
+        let virtual_clock = Some(ServerClock::start());
+        let renewed = Notify::new();
         Lease { is_needed: true, virtual_clock, until_ms: 0.into(), grace_ms: 1000, renewed }
     }
 

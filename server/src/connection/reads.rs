@@ -143,7 +143,8 @@ impl ReadContext<'_> {
 
     fn child_heads(&self, path: &str, range: &HeadRange) -> Result<(), ErrorCode> {
         let page = self.state.get_child_heads(path, range, self.ids)?;
-        let (names, stat) = (Vec::<&str>::new(), self.state.exists(path, self.ids)?);
+        let names = Vec::<&str>::new();
+        let stat = self.state.exists(path, self.ids)?;
         self.ok(|out| jute::write(out, &(names, stat, page)));
         Ok(())
     }

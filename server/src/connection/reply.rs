@@ -228,7 +228,8 @@ mod tests {
 
     #[test]
     fn large_data_response_allocates_only_its_own_size() {
-        let (mut out, data) = (BytesMut::new(), Arc::<[u8]>::from(vec![0; 1_000_000]));
+        let mut out = BytesMut::new();
+        let data = Arc::<[u8]>::from(vec![0; 1_000_000]);
         ok(&mut out, 1, 1, |out| put_data(out, Some(&data), &Stat::default()));
         assert_eq!(out.capacity(), out.len());
     }

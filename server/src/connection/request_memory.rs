@@ -29,7 +29,8 @@ impl RequestMemory {
     pub(crate) fn new(limit: usize, max_frame: usize) -> RequestMemory {
         let turns =
             (limit / 2 / max_frame.saturating_add(READ_BYTES)).clamp(1, Semaphore::MAX_PERMITS);
-        let (turns, shortages) = (Semaphore::new(turns), AtomicU64::new(0));
+        let turns = Semaphore::new(turns);
+        let shortages = AtomicU64::new(0);
         RequestMemory { budget: Budget::new(limit), turns, shortages }
     }
 

@@ -20,7 +20,8 @@ pub(super) async fn record_freshness(shared: &Shared) {
     let mut file = None;
     loop {
         if shared.mode().is_some() && !shared.is_read_only() {
-            let (path, open) = (shared.config.data_dir.join(IDENTITY_FILE), file.take());
+            let path = shared.config.data_dir.join(IDENTITY_FILE);
+            let open = file.take();
             let now = SystemTime::now();
             // If this fails, the data looks older than it is, and `pinfold backup` warns.
             let touched = shared.environment.offload(move || touch(&path, open, now)).await;

@@ -6,7 +6,8 @@ pub(crate) fn format_java(unix_ms: i64) -> String {
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let seconds = unix_ms.div_euclid(1000);
-    let (day, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
+    let day = seconds.div_euclid(86_400);
+    let second = seconds.rem_euclid(86_400);
     let name = DAYS[day.rem_euclid(7) as usize];
     let (year, month, day_of_month) = calendar(day);
     format!(
@@ -27,10 +28,13 @@ pub(crate) fn format_minutes(unix_time: i64) -> String {
 
 /// Formats milliseconds since the Unix epoch like the timestamps in ZooKeeper's log.
 pub(crate) fn format_millis(unix_ms: i64) -> String {
-    let (seconds, ms) = (unix_ms.div_euclid(1000), unix_ms.rem_euclid(1000));
+    let seconds = unix_ms.div_euclid(1000);
+    let ms = unix_ms.rem_euclid(1000);
     let (year, month, day_of_month) = calendar(seconds.div_euclid(86_400));
     let second = seconds.rem_euclid(86_400);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    let hour = second / 3600;
+    let minute = second / 60 % 60;
+    let second = second % 60;
     format!("{year:04}-{month:02}-{day_of_month:02} {hour:02}:{minute:02}:{second:02},{ms:03}")
 }
 
@@ -38,7 +42,8 @@ pub(crate) fn format_millis(unix_ms: i64) -> String {
 fn calendar(day: i64) -> (i64, usize, i64) {
     // Work in 400-year eras with years that start in March, which puts the leap day last.
     let shifted = day + 719_468;
-    let (era, in_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
+    let era = shifted.div_euclid(146_097);
+    let in_era = shifted.rem_euclid(146_097);
     let year = (in_era - in_era / 1460 + in_era / 36_524 - in_era / 146_096) / 365;
     let in_year = in_era - (365 * year + year / 4 - year / 100);
     let month = (5 * in_year + 2) / 153;

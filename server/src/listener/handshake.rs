@@ -170,7 +170,8 @@ async fn hang_up(input: &mut Input<'_, impl AsyncRead + Unpin>) {
 /// Expires the session of a client that has seen a write that a restore discarded. The client may
 /// have acquired or released a lock in the discarded history.
 fn expire_after_restore(input: &Input<'_, impl AsyncRead + Unpin>, request: &ConnectRequest) {
-    let (id, zxid) = (request.session_id, request.last_zxid_seen);
+    let id = request.session_id;
+    let zxid = request.last_zxid_seen;
     let password = input.shared.state().sessions().get(id).map(|session| session.password);
     if password.is_some_and(|password| request.password.as_deref() == Some(&password[..])) {
         tracing::info!(

@@ -74,7 +74,9 @@ struct Batch {
 
 impl Batch {
     fn new() -> Batch {
-        let (received, submissions, last_read) = (Instant::now(), Vec::new(), None);
+        let received = Instant::now();
+        let submissions = Vec::new();
+        let last_read = None;
         Batch { received, frames: 0, bytes: 0, submissions, sent: 0, reads: 0, last_read }
     }
 
@@ -265,7 +267,8 @@ impl<'a, R> Input<'a, R> {
     /// Updates the statistics for a batch and submits its ordered requests to the pipeline.
     fn finish_batch(&self, batch: Batch) {
         let now = Instant::now();
-        let (connection, statistics) = (&self.connection, &self.shared.statistics);
+        let connection = &self.connection;
+        let statistics = &self.shared.statistics;
         connection.count_received(statistics, batch.frames, batch.bytes);
         connection.count_sent(statistics, batch.sent);
         if let Some(last) = batch.last_read {
@@ -336,7 +339,8 @@ impl<'a, R> Input<'a, R> {
             RequestBody::Sync { path } => Ordered::Sync { path },
             // Encode the entry here to take load off the pipeline, which is a single thread.
             RequestBody::Write(mut body, mut form) => {
-                let (shared, now_ms) = (self.shared, self.shared.clock.at_ms(batch.received));
+                let shared = self.shared;
+                let now_ms = self.shared.clock.at_ms(batch.received);
                 let ops = match &body {
                     _ if self.connection.is_read_only() => &[],
                     Body::Request(op) => std::slice::from_ref(op),
@@ -362,7 +366,8 @@ impl<'a, R> Input<'a, R> {
         );
         let bytes = self.connection.submit(frame_bytes, &ordered, &auth);
         self.shared.backlog.add(bytes);
-        let (connection, received) = (self.connection.clone(), batch.received);
+        let connection = self.connection.clone();
+        let received = batch.received;
         let submission = Submission { connection, xid, operation, auth, bytes, reserved, received };
         batch.submissions.push((submission, ordered));
         !self.is_closing
@@ -383,7 +388,8 @@ impl<'a, R> Input<'a, R> {
     /// has not authenticated, any other request is rejected. Returns `None` if the connection must
     /// be closed without a response.
     fn authenticate(&mut self, body: RequestBody) -> Option<RequestBody> {
-        let (shared, connection) = (self.shared, &self.connection);
+        let shared = self.shared;
+        let connection = &self.connection;
         Some(match body {
             RequestBody::Auth(packet) => {
                 match authentication::check(&shared.config, &packet, &connection.auth()) {
@@ -441,8 +447,10 @@ impl<'a, R> Input<'a, R> {
 
     /// Advances the SASL exchange and returns the response to send.
     fn sasl_step(&mut self, token: &Bytes) -> RequestBody {
-        let (shared, connection) = (self.shared, &self.connection);
-        let (peer, session) = (connection.peer, connection.session_id());
+        let shared = self.shared;
+        let connection = &self.connection;
+        let peer = connection.peer;
+        let session = connection.session_id();
         let Some(users) = &shared.security.users else {
             // Respond with a null token, as ZooKeeper does. Clients treat a null token as an
             // authentication failure and stop trying. An error code would make them reconnect

@@ -57,7 +57,8 @@ pub(super) struct Receiver<'a, R> {
 
 impl<'a, R> Receiver<'a, R> {
     pub(super) fn new(socket: R, max_frame: usize, memory: &'a RequestMemory) -> Self {
-        let (frames, buffer) = (FrameDecoder { max: max_frame }, BytesMut::new());
+        let frames = FrameDecoder { max: max_frame };
+        let buffer = BytesMut::new();
         let charge = memory.charge();
         Receiver { socket, frames, buffer, charge, memory, turn: None, window: None }
     }
@@ -76,7 +77,8 @@ impl<'a, R> Receiver<'a, R> {
     pub(super) fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
         let frame = self.frames.decode(&mut self.buffer);
         if !matches!(frame, Ok(None)) {
-            (self.turn, self.window) = (None, None);
+            self.turn = None;
+            self.window = None;
         }
         frame
     }
@@ -91,7 +93,8 @@ impl<'a, R> Receiver<'a, R> {
 
     /// Frees the buffer of a connection that reads no further requests.
     pub(super) fn discard(&mut self) {
-        (self.buffer, self.turn) = (BytesMut::new(), None);
+        self.buffer = BytesMut::new();
+        self.turn = None;
         self.charge.set(0);
     }
 
@@ -102,7 +105,8 @@ impl<'a, R> Receiver<'a, R> {
 
     /// Appends to the buffer. The buffer grows by doubling, but not far beyond the current frame.
     fn append(&mut self, bytes: &[u8]) {
-        let (length, needed) = (self.buffer.len(), self.buffer.len() + bytes.len());
+        let length = self.buffer.len();
+        let needed = self.buffer.len() + bytes.len();
         if needed > self.buffer.capacity() {
             let frame = self.buffer.first_chunk().map_or(0, |header| u32::from_be_bytes(*header));
             let doubled = (2 * length).min((frame as usize).saturating_add(READ_BYTES));
@@ -136,7 +140,8 @@ impl<R: AsyncRead + Unpin> Receiver<'_, R> {
             if !memory.budget().is_tight() {
                 self.turn = None;
             }
-            let (buffered, shortages) = (self.buffer.len(), memory.shortages());
+            let buffered = self.buffer.len();
+            let shortages = memory.shortages();
             let window = self.window.filter(|window| buffered < window.buffered + READ_BYTES);
             let window =
                 window.unwrap_or(ProgressWindow { remaining: STALL_TIMEOUT, buffered, shortages });
@@ -216,8 +221,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn slow_sender_is_only_disconnected_while_memory_is_short() {
         for (pieces, pause) in [(2, 10 * STALL_TIMEOUT), (200, STALL_TIMEOUT / 2)] {
-            let (ample, short) =
-                (RequestMemory::new(4 * FRAME, FRAME), RequestMemory::new(FRAME / 5, FRAME));
+            let ample = RequestMemory::new(4 * FRAME, FRAME);
+            let short = RequestMemory::new(FRAME / 5, FRAME);
             assert_eq!(receive_frame(&ample, pieces, pause).await, Received::Data);
             assert_eq!(receive_frame(&short, pieces, pause).await, Received::Stalled);
         }
@@ -225,8 +230,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn decoded_frame_is_freed_before_waiting_for_the_next() {
-        let (memory, (server_end, mut client_end)) =
-            (RequestMemory::new(0, FRAME), duplex(2 * FRAME));
+        let memory = RequestMemory::new(0, FRAME);
+        let (server_end, mut client_end) = duplex(2 * FRAME);
         client_end.write_all(&[&frame(&vec![0; FRAME])[..], &[0]].concat()).await.unwrap();
         let mut receiver = Receiver::new(server_end, FRAME, &memory);
         while receiver.next_frame().unwrap().is_none() {

@@ -34,7 +34,8 @@ pub(super) fn read(dir: &DataDir, environment: &Environment) -> Result<Option<Ma
 impl DiskLog {
     /// Returns a task that writes the sync mark periodically, until this store is dropped.
     pub(crate) fn keep_mark_current(&self) -> impl Future<Output = ()> + use<> {
-        let (mark, environment) = (Arc::downgrade(&self.mark), self.environment.clone());
+        let mark = Arc::downgrade(&self.mark);
+        let environment = self.environment.clone();
         async move {
             let mut is_failing = false;
             loop {

@@ -135,7 +135,8 @@ impl DiskLog {
         let has_read_snapshots = cursor.remaining.as_ref().is_some_and(VecDeque::is_empty);
         match &scrubber.records {
             None if now >= scrubber.pass => {
-                (scrubber.pass, cursor.remaining) = (now, None);
+                scrubber.pass = now;
+                cursor.remaining = None;
                 scrubber.records = Some(0..self.log.last_index() + 1);
             }
             Some(records) if records.is_empty() && has_read_snapshots => {
@@ -146,7 +147,8 @@ impl DiskLog {
         }
         let log = match scrubber.records.as_mut().filter(|records| !records.is_empty()) {
             Some(records) => {
-                let (from, check) = (records.start, self.log.check(records.start, STEP_BYTES));
+                let from = records.start;
+                let check = self.log.check(records.start, STEP_BYTES);
                 *records = check.next()..records.end.min(self.log.last_index() + 1);
                 (from, check)
             }

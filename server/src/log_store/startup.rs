@@ -149,7 +149,8 @@ impl Evidence {
         // saves the snapshot's membership. If the server crashed between these steps, we take the
         // membership from the snapshot.
         if let Some(meta) = newest.filter(|meta| meta.index > saved.membership_index) {
-            (saved.membership, saved.membership_index) = (meta.membership.clone(), meta.index);
+            saved.membership = meta.membership.clone();
+            saved.membership_index = meta.index;
         }
         Ok(Evidence { saved, stored: Some(bytes), must_reach })
     }

@@ -285,7 +285,8 @@ mod tests {
     fn frames_round_trip_when_received_byte_by_byte() {
         let mut wire = BytesMut::new();
         frames().iter().for_each(|frame| frame.encode(&mut wire));
-        let (mut input, mut decoded) = (BytesMut::new(), Vec::new());
+        let mut input = BytesMut::new();
+        let mut decoded = Vec::new();
         for byte in wire {
             input.put_u8(byte);
             decoded.extend(Frame::decode(&mut input).unwrap());

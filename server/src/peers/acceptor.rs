@@ -60,7 +60,8 @@ pub(crate) async fn accept(acceptor: Arc<Acceptor>, port: Port) {
         }
         let (handshake, cancelled) = oneshot::channel();
         handshakes.push_back(handshake);
-        let (acceptor, log) = (acceptor.clone(), log.clone());
+        let acceptor = acceptor.clone();
+        let log = log.clone();
         tokio::spawn(async move {
             // The connector has already logged a TLS rejection, and a reset is how a link closes.
             if let Err(error) = acceptor.serve(socket, address, cancelled).await

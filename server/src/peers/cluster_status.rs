@@ -93,7 +93,8 @@ impl ClusterStatus {
     ) {
         let mut inner = lock(&self.inner);
         inner.invited = has_bootstrapped.then(BTreeMap::new);
-        (inner.cluster_info, inner.has_seen_election) = (Some(cluster_info), has_seen_election);
+        inner.cluster_info = Some(cluster_info);
+        inner.has_seen_election = has_seen_election;
     }
 
     /// Returns the response to a peer's hello.

@@ -91,7 +91,8 @@ impl Connector {
         let security = self.security.as_ref().filter(|security| security.settings.enabled);
         match (socket, security) {
             (Socket::Tcp(stream), Some(security)) => {
-                let (connector, settings) = (security.connector.get(), &security.settings.tls);
+                let connector = security.connector.get();
+                let settings = &security.settings.tls;
                 let handshake = tls::handshake(&connector, settings, &peer.host, stream).await;
                 let stream = handshake.inspect_err(|error| {
                     if error.kind() == io::ErrorKind::PermissionDenied {
@@ -212,7 +213,8 @@ mod tests {
 
     #[tokio::test]
     async fn unusable_key_store_replaces_neither_side_of_a_connection() {
-        let (ours, dir) = (Authority::new("ours"), tempfile::tempdir().unwrap());
+        let ours = Authority::new("ours");
+        let dir = tempfile::tempdir().unwrap();
         let install = |text: &str| write(dir.path(), "own.pem", text);
         let mut settings = PeerTls { enabled: true, ..PeerTls::default() };
         settings.tls.reload = true;
@@ -227,7 +229,8 @@ mod tests {
 
     #[tokio::test]
     async fn untrusted_certificate_is_named_in_the_error() {
-        let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
+        let ours = Authority::new("ours");
+        let theirs = Authority::new("theirs");
         let here = connector(&ours.issue("here"), &ours);
         let untrusted = connector(&theirs.issue("stranger"), &ours);
         let [message, _] = connect_pair(&here, &untrusted, "localhost").await;

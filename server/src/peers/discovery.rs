@@ -134,7 +134,8 @@ impl Discovery<'_> {
         let id = self.acceptor.id;
         let new_servers = BTreeSet::from([id]);
         let mut round = Round { new_servers, has_silent_peer: false, has_data: false };
-        let (mut invitation, mut existing) = (None, None);
+        let mut invitation = None;
+        let mut existing = None;
         self.resolve_peers().await;
         let responses = self.call(|_| true, false).await;
         let mut elected = Vec::new();

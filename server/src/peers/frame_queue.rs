@@ -79,7 +79,8 @@ pub(crate) struct FrameSender(UnboundedSender<Queued>, Arc<Shared>);
 pub(super) struct FrameReceiver(UnboundedReceiver<Queued>, Arc<Shared>);
 
 pub(super) fn frame_queue() -> (FrameSender, FrameReceiver) {
-    let ((sender, receiver), shared) = (unbounded_channel(), Arc::<Shared>::default());
+    let (sender, receiver) = unbounded_channel();
+    let shared = Arc::<Shared>::default();
     (FrameSender(sender, shared.clone()), FrameReceiver(receiver, shared))
 }
 
@@ -125,7 +126,8 @@ impl FrameReceiver {
 
     /// Writes the frames to `socket` until the connection fails or the sender is dropped.
     pub(super) async fn write_to(&mut self, socket: Socket) {
-        let (guard, (mut input, output)) = (CloseGuard(self.1.clone()), tokio::io::split(socket));
+        let guard = CloseGuard(self.1.clone());
+        let (mut input, output) = tokio::io::split(socket);
         tokio::select! {
             biased;
             // The peer never sends data on this connection. If the read completes at all, the
@@ -171,7 +173,8 @@ mod tests {
 
     #[tokio::test]
     async fn small_frames_are_written_at_once_and_stay_in_order_on_a_full_socket() {
-        let ((sender, mut receiver), (socket, mut peer)) = (frame_queue(), duplex(100));
+        let (sender, mut receiver) = frame_queue();
+        let (socket, mut peer) = duplex(100);
         let mut writing = Box::pin(receiver.write_to(Socket::Boxed(Box::new(socket))));
         assert_eq!((&mut writing).now_or_never(), None);
         let mut expected = BytesMut::new();

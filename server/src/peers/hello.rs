@@ -156,7 +156,8 @@ impl HelloResponse {
         socket.read_exact(&mut bytes).await?;
         let mut input = &bytes[..];
         version(&mut input)?;
-        let (kind, number) = (input.get_u8(), input.get_u64_le());
+        let kind = input.get_u8();
+        let number = input.get_u64_le();
         let length = input.get_u32_le() as usize;
         if length > MAX_BODY_BYTES {
             return Err(invalid("the peer's hello response is too long".to_owned()));

@@ -29,7 +29,8 @@ pub(crate) async fn find_leader(
     acceptor.cluster_status.divert(cluster, sender.clone());
     let link = |peer: &Member| {
         let hello = Hello { caller: Caller::Member(cluster), from: acceptor.id, to: peer.id };
-        let (place, connector) = (config.ensemble.place(peer.id), acceptor.connector.clone());
+        let place = config.ensemble.place(peer.id);
+        let connector = acceptor.connector.clone();
         (peer.id, PeerLink::spawn(hello, place.into(), peer.places(), sender.clone(), connector))
     };
     let peers = config.ensemble.members().filter(|member| member.id != acceptor.id);

@@ -47,7 +47,8 @@ impl PeerLink {
         pipeline: UnboundedSender<Message>,
         connector: Connector,
     ) -> PeerLink {
-        let ((control, control_frames), (data, data_frames)) = (frame_queue(), frame_queue());
+        let (control, control_frames) = frame_queue();
+        let (data, data_frames) = frame_queue();
         let endpoints = Arc::new(Mutex::new(endpoints));
         let link = PeerLink { endpoints, control, data, broken: Arc::default() };
         let task = LinkTask {

@@ -47,7 +47,8 @@ pub(crate) async fn send(
     let mut out = BytesMut::new();
     let note = meta.membership.encode();
     Frame::SnapshotStart(SnapshotOffer { index: id.index, term: id.term, note }).encode(&mut out);
-    let (started, mut sent) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut sent = 0;
     for block in reader {
         let block = block.map_err(unreadable)?;
         sent += block.len();

@@ -148,11 +148,14 @@ impl Transport {
     /// afterwards. Otherwise a busy leader could purge them before the peer has caught up.
     fn send_snapshot(&self, to: NodeId, link: &PeerLink, meta: SnapshotMeta, announcement: Bytes) {
         let Some(endpoint) = link.endpoint() else { return };
-        let (hello, broken) = (self.hello(to), link.broken());
+        let hello = self.hello(to);
+        let broken = link.broken();
         let pin = self.snapshots.pin(SnapshotId { index: meta.index, term: meta.term });
         let snapshots = (self.snapshots.clone(), self.suspects.clone());
-        let (pipeline, started) = (self.pipeline.clone(), Instant::now());
-        let (connector, rate) = (self.connector.clone(), self.snapshot_bytes_per_second);
+        let pipeline = self.pipeline.clone();
+        let started = Instant::now();
+        let connector = self.connector.clone();
+        let rate = self.snapshot_bytes_per_second;
         tracing::info!(to, index = meta.index, "sending a snapshot to a peer");
         self.runtime.spawn(async move {
             let sending =

@@ -48,7 +48,8 @@ pub(super) struct AppliedLog {
 impl AppliedLog {
     /// Creates the tracker for a freshly restored state. `term` is the term of its last entry.
     pub(super) fn new(consensus: &impl Consensus, term: u64) -> AppliedLog {
-        let (index, membership) = (consensus.status().applied, consensus.membership());
+        let index = consensus.status().applied;
+        let membership = consensus.membership();
         let last = SnapshotMeta { index, term, membership };
         AppliedLog { last, committed: VecDeque::new(), is_behind: false }
     }
@@ -109,7 +110,8 @@ struct Deferred {
 
 impl Deferred {
     fn begin() -> Deferred {
-        let (finished, flush) = (Finished::default(), BTreeMap::new());
+        let finished = Finished::default();
+        let flush = BTreeMap::new();
         Deferred {
             started: Instant::now(),
             reads: 0,
@@ -160,7 +162,8 @@ impl Pipeline {
             if let Some(&(index, term, _)) = positions[..done].last() {
                 self.consensus.applied(index);
                 self.shared.commit_notices.settle(index);
-                (self.log.last.index, self.log.last.term) = (index, term);
+                self.log.last.index = index;
+                self.log.last.term = term;
                 let bytes = positions[..done].iter().map(|(_, _, bytes)| bytes).sum();
                 self.count_applied(done as u64, bytes);
             }
@@ -190,7 +193,8 @@ impl Pipeline {
             last = committed.index;
             self.apply(&committed, &mut state, &mut deferred)?;
             if self.digests.is_due(committed.index) {
-                let (index, digest) = (committed.index, state.digest());
+                let index = committed.index;
+                let digest = state.digest();
                 checkpoints.push(Checkpoint { index, digest });
             }
         }
@@ -234,7 +238,8 @@ impl Pipeline {
         };
         let applied = state.apply(&entry);
         let shared = self.shared.clone();
-        let (connections, statistics) = (&shared.connections, &shared.statistics);
+        let connections = &shared.connections;
+        let statistics = &shared.statistics;
         let position = (committed.index, committed.term);
         shared.environment.applied(self.consensus.id(), position, &committed.data, applied.zxid);
         for exceeded in &applied.exceeded {
@@ -281,7 +286,8 @@ impl Pipeline {
             match self.queue.pop() {
                 Some(Waiting::Unlogged(owner, request)) => {
                     deferred.reads += 1;
-                    let (connection, xid) = (&owner.connection, owner.xid);
+                    let connection = &owner.connection;
+                    let xid = owner.xid;
                     match request {
                         Unlogged::Read(_) if connection.is_retired() => {}
                         Unlogged::Read(read) => {
@@ -309,7 +315,8 @@ impl Pipeline {
         let ended = self.update_session(entry, &applied.outcome);
         match self.owner_of(&entry.body, &applied.outcome, owner) {
             Some(Owner::Request { submission, form }) => {
-                let (zxid, outcome) = (applied.zxid, &applied.outcome);
+                let zxid = applied.zxid;
+                let outcome = &applied.outcome;
                 if self.shared.audit.is_some() {
                     deferred.audited.extend(audit::request_lines(&submission, entry, outcome));
                 }
@@ -358,7 +365,8 @@ fn append_response(
     form: &ReplyForm,
     outcome: &Outcome,
 ) -> (Submission, Option<ResponseInfo>) {
-    let (connection, xid) = (&submission.connection, submission.xid);
+    let connection = &submission.connection;
+    let xid = submission.xid;
     let write = |out: &mut _| reply::outcome(out, xid, zxid, form, outcome);
     let operation = match outcome {
         Outcome::Failed(_) => None,

@@ -158,7 +158,8 @@ mod tests {
     use super::*;
 
     fn members(voters: &[NodeId], learners: &[NodeId]) -> Membership {
-        let (voters, learners) = (voters.to_vec(), learners.to_vec());
+        let voters = voters.to_vec();
+        let learners = learners.to_vec();
         Membership { voters, learners, ..Membership::default() }
     }
 

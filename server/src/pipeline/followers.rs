@@ -99,7 +99,8 @@ mod tests {
 
     #[test]
     fn member_lags_while_it_is_silent_or_far_behind() {
-        let (start, mut followers) = (Instant::now(), Followers::default());
+        let start = Instant::now();
+        let mut followers = Followers::default();
         // Server 1 is always one entry behind, 2 makes half the progress, and 3 never responds.
         let mut step = |tick: u64, second_index| {
             let now = start + Duration::from_millis(50 * tick);

@@ -85,7 +85,8 @@ impl Pipeline {
         };
         let membership = self.log.membership();
         let single = membership.voters.first().copied().filter(|id| membership.is_single(*id));
-        let (named, next) = (only_voter(&current), pending.as_ref().and_then(only_voter));
+        let named = only_voter(&current);
+        let next = pending.as_ref().and_then(only_voter);
         let is_outdated = single.is_some() && !current.members.is_empty() && named != single;
         let is_stale = is_outdated && next != single;
         let is_deliberate =
@@ -131,7 +132,8 @@ impl Pipeline {
     /// Completes step 1 once a majority of the configured voters has been connected for long
     /// enough.
     pub(super) fn campaign_after_listening(&mut self, now: Instant) -> Result<(), ServerError> {
-        let (own, voters) = (self.consensus.id(), self.shared.config.ensemble.founders().voters);
+        let own = self.consensus.id();
+        let voters = self.shared.config.ensemble.founders().voters;
         let reachable = lock(&self.shared.reachable).clone();
         let connected = voters.iter().filter(|id| **id == own || reachable.contains(id));
         let listen_time = self.shared.settings.leader_timeout() + LISTEN_MARGIN;

@@ -290,7 +290,8 @@ impl Pipeline {
             return Ok(());
         }
         self.review_place(&recorded.current);
-        let (own, is_reconfigured) = (self.consensus.id(), recorded.is_reconfigured);
+        let own = self.consensus.id();
+        let is_reconfigured = recorded.is_reconfigured;
         let is_named = recorded.current.members.contains_key(&own);
         let (current, pending) = self.members_to_contact(recorded);
         if std::mem::replace(&mut self.members.is_named, is_named) && !is_named {
@@ -433,11 +434,13 @@ impl Pipeline {
         let interval = if self.formation.is_waiting() { CONSENSUS_TICK } else { REVIEW_INTERVAL };
         self.members.next_review = now + interval;
         let recorded = self.recorded_members();
-        let (current, is_changing) = (&recorded.current, recorded.pending.is_some());
+        let current = &recorded.current;
+        let is_changing = recorded.pending.is_some();
         self.review_formation(&recorded)?;
         self.members.forget(current, now, self.shared.config.init_timeout());
         self.review_place(current);
-        let (own, reachable) = (self.consensus.id(), lock(&self.shared.reachable).clone());
+        let own = self.consensus.id();
+        let reachable = lock(&self.shared.reachable).clone();
         if current.members.keys().any(|id| *id != own && !reachable.contains(id)) {
             // If all addresses are changing, a peer that has restarted cannot reach this server.
             self.reread_members();
@@ -484,7 +487,8 @@ impl Pipeline {
             return;
         }
         let mut first = self.shared.config.ensemble.configuration();
-        let (membership, listed) = (self.consensus.membership(), first.members.len());
+        let membership = self.consensus.membership();
+        let listed = first.members.len();
         first.members.retain(|id, _| membership.contains(*id));
         let is_growing = first.members.len() < listed || self.formation.is_waiting();
         if is_growing && membership.is_single(self.consensus.id()) {
@@ -575,7 +579,8 @@ impl Pipeline {
     fn abandon_change(&mut self, next: &Configuration) {
         tracing::warn!("abandoning a membership change: the new servers did not catch up in time");
         self.members.change_started = None;
-        let (asked, error) = (next.version, ErrorCode::NewConfigNoQuorum);
+        let asked = next.version;
+        let error = ErrorCode::NewConfigNoQuorum;
         let entry = Entry::internal(self.time_ms(), 0, Body::Abandon { asked, error });
         self.proposals.push(&entry);
     }

@@ -327,7 +327,8 @@ impl Pipeline {
 /// Splits entries into chunks of about `FORWARD_BYTES`, preserving their order.
 fn chunks(entries: Vec<Bytes>) -> Vec<Vec<Bytes>> {
     let mut chunks = Vec::new();
-    let (mut chunk, mut size) = (Vec::new(), 0);
+    let mut chunk = Vec::new();
+    let mut size = 0;
     for entry in entries {
         size += entry.len();
         chunk.push(entry);

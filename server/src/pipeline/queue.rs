@@ -175,7 +175,8 @@ impl RequestQueue {
     /// Removes all requests from the queue. This is called when their outcomes cannot be
     /// determined. Entries queued after this call use `server` as their origin ID.
     pub(super) fn restart(&mut self, server: u64) -> impl Iterator<Item = Waiting> {
-        (self.last.server, self.entry_bytes) = (server, 0);
+        self.last.server = server;
+        self.entry_bytes = 0;
         self.waiting.drain(..).chain(self.arrived.drain(..))
     }
 }
@@ -200,7 +201,8 @@ mod tests {
             queue.push_entry(entry.into(), 0, Owner::Restore(reply_tx));
             reply
         };
-        let (gone, _waiting) = (push(), push());
+        let gone = push();
+        let _waiting = push();
         drop(gone);
         let resent = queue.encode_pending(1);
         let resent: Vec<Entry> = resent.iter().map(|bytes| Entry::decode(bytes).unwrap()).collect();

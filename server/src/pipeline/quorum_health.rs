@@ -25,7 +25,8 @@ impl Pipeline {
     pub(super) fn publish_quorum(&self) {
         let voters = self.consensus.membership().voters;
         let recovering = voters.iter().copied().filter(|id| self.consensus.is_recovering(*id));
-        let (recovering, missing) = (recovering.collect(), self.missing_voters(&voters).len());
+        let recovering = recovering.collect();
+        let missing = self.missing_voters(&voters).len();
         let now = Instant::now();
         let lag =
             |(server, time)| Some(MemberLag { server, time, records: self.consensus.lag(server)? });
@@ -36,7 +37,8 @@ impl Pipeline {
 
     /// Records how far the other members have synced this leader's log.
     pub(super) fn review_followers(&mut self, now: Instant) {
-        let (members, status) = (self.consensus.membership(), self.consensus.status());
+        let members = self.consensus.membership();
+        let status = self.consensus.status();
         let others = members.voters.iter().chain(&members.learners);
         let others = others.filter(|id| **id != self.consensus.id());
         let synced = |id: &NodeId| Some((*id, status.last_index - self.consensus.lag(*id)?));
@@ -68,7 +70,8 @@ impl Pipeline {
 
     /// Returns the most serious problem with the voters.
     fn quorum_problem(&self) -> Option<QuorumProblem> {
-        let (own, config) = (self.consensus.id(), &self.shared.config);
+        let own = self.consensus.id();
+        let config = &self.shared.config;
         let membership = self.consensus.membership();
         let is_leaderless = self.consensus.status().leader.is_none();
         if !config.ensemble.has_peers() && is_leaderless && !membership.is_single(own) {
@@ -99,7 +102,8 @@ impl Pipeline {
     /// Describes a problem and its remedy.
     fn describe_problem(&self, problem: QuorumProblem) -> String {
         let config = &self.shared.config;
-        let (voters, directory) = (self.consensus.membership().voters, config.data_dir.display());
+        let voters = self.consensus.membership().voters;
+        let directory = config.data_dir.display();
         match problem {
             QuorumProblem::UnlistedPeers => format!(
                 "the configuration lists no other server, but the data in {directory} belongs to \
@@ -135,7 +139,8 @@ impl Pipeline {
 
     /// Describes what keeps each configured voter from joining this server.
     fn describe_wait(&self) -> String {
-        let (own, listed) = (self.consensus.id(), self.shared.config.ensemble.configuration());
+        let own = self.consensus.id();
+        let listed = self.shared.config.ensemble.configuration();
         let reachable = lock(&self.shared.reachable).clone();
         let has_same_list = |id| {
             self.members.list_of(id).is_none_or(|list| {
@@ -162,7 +167,8 @@ impl Pipeline {
     }
 
     fn describe_lost_majority(&self, voters: &[NodeId]) -> String {
-        let (own, reachable) = (self.consensus.id(), lock(&self.shared.reachable).clone());
+        let own = self.consensus.id();
+        let reachable = lock(&self.shared.reachable).clone();
         let (connected, absent): (Vec<NodeId>, Vec<NodeId>) =
             voters.iter().partition(|id| **id == own || reachable.contains(id));
         let foreign: Vec<_> = absent.iter().filter(|id| self.members.is_foreign(**id)).collect();
@@ -194,7 +200,8 @@ impl Pipeline {
     /// Warns if a server without peers has data that names other servers.
     pub(super) fn warn_on_former_members(&self) {
         let config = &self.shared.config;
-        let (directory, membership) = (config.data_dir.display(), self.log.membership());
+        let directory = config.data_dir.display();
+        let membership = self.log.membership();
         if config.is_distributed() || !membership.is_single(self.consensus.id()) {
             return;
         }

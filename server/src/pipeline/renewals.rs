@@ -139,7 +139,8 @@ impl Pipeline {
         let oldest = self.renewals.oldest.insert(known.unwrap_or(fresh));
         if now_ms >= oldest.deadline_ms {
             tracing::warn!(leader, "forwarded writes make no progress; reconnecting to the leader");
-            (oldest.deadline_ms, oldest.is_stuck) = (deadline_ms, true);
+            oldest.deadline_ms = deadline_ms;
+            oldest.is_stuck = true;
             self.transport.reconnect(leader);
         }
         oldest.is_stuck
@@ -167,7 +168,8 @@ impl Pipeline {
     /// A server that cannot reach a majority, or whose writes are stuck, closes all of them,
     /// because its clients gain nothing by waiting.
     pub(super) fn check_lease(&mut self) {
-        let (shared, lease) = (&self.shared, &self.shared.lease);
+        let shared = &self.shared;
+        let lease = &self.shared.lease;
         if !lease.is_lost() {
             return;
         }

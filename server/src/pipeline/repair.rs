@@ -120,7 +120,8 @@ impl Pipeline {
         self.shared.stop_serving();
         self.shared.connections.kill_all();
         let mut warning = RepeatedWarning::new(self.shared.config.init_timeout());
-        let (mut deferred, mut is_first) = (Vec::new(), true);
+        let mut deferred = Vec::new();
+        let mut is_first = true;
         loop {
             if std::mem::take(&mut is_first) || warning.is_due(true, Instant::now()) {
                 tracing::error!(

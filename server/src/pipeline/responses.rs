@@ -16,12 +16,13 @@ pub(super) type Finished = Vec<(Submission, Option<ResponseInfo>)>;
 pub(super) fn finish_all(finished: &[(Submission, Option<ResponseInfo>)], shared: &Shared) {
     let now = Instant::now();
     let now_ms = shared.clock.at_ms(now);
-    let (statistics, backlog) = (&shared.statistics, &shared.backlog);
+    let statistics = &shared.statistics;
+    let backlog = &shared.backlog;
     let mut to_flush = Vec::new();
     for run in finished.chunk_by(|(a, _), (b, _)| a.connection.id == b.connection.id) {
         let Some((Submission { connection, .. }, _)) = run.first() else { continue };
-        let (requests, bytes) =
-            (run.len(), run.iter().map(|(submission, _)| submission.bytes).sum());
+        let requests = run.len();
+        let bytes = run.iter().map(|(submission, _)| submission.bytes).sum();
         connection.complete_requests(requests, bytes);
         connection.traffic.remove_pending(requests as u64);
         statistics.remove_pending(requests as u64);

@@ -238,7 +238,8 @@ impl Pipeline {
                 return None;
             }
         };
-        let (now_ms, statistics) = (self.shared.clock.now_ms(), &self.shared.statistics);
+        let now_ms = self.shared.clock.now_ms();
+        let statistics = &self.shared.statistics;
         if applied.outcome == Outcome::SessionOpened {
             let operation = Some(OpCode::CreateSession);
             let response = ResponseInfo { operation, xid: 0, zxid: applied.zxid };
@@ -335,7 +336,8 @@ impl Pipeline {
         let OperatorWrite { ops, auth, address } = write;
         let mut password = [0; 16];
         self.shared.environment.fill(&mut password)?;
-        let (id, time_ms) = (self.new_session_id(), self.time_ms());
+        let id = self.new_session_id();
+        let time_ms = self.time_ms();
         let open = Body::CreateSession { password, timeout_ms: TIMEOUT_MS };
         self.propose(Entry::internal(time_ms, id, open), Owner::Discard);
         let enforce_quota = self.shared.config.limits.enforce_quota;

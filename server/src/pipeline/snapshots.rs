@@ -50,8 +50,12 @@ impl Snapshots {
     /// Creates a scheduler that takes a snapshot after every `every` entries.
     pub(crate) fn new(store: SnapshotStore, environment: Environment, every: u64) -> Snapshots {
         let every = every.max(2);
-        let (since, since_bytes, covered) = (0, 0, 0);
-        let (writer, zxid, replace_at) = (None, 0, None);
+        let since = 0;
+        let since_bytes = 0;
+        let covered = 0;
+        let writer = None;
+        let zxid = 0;
+        let replace_at = None;
         Snapshots {
             store,
             environment,
@@ -166,7 +170,8 @@ impl Pipeline {
     /// Writes a snapshot of the current state on this thread, and purges nothing. An empty log
     /// needs no snapshot.
     pub(super) fn write_snapshot_and_wait(&self) -> Result<SnapshotMeta, StoreError> {
-        let (meta, image) = (self.log.last().clone(), self.shared.state().snapshot());
+        let meta = self.log.last().clone();
+        let image = self.shared.state().snapshot();
         if meta.index > 0 {
             self.snapshots.store.recreate_directory().map_err(StoreError::new)?;
             write_snapshot_keeping(&self.snapshots.store, &meta, image.blocks(), usize::MAX)?;
@@ -276,7 +281,8 @@ pub(crate) fn restore(
     reader: SnapshotReader,
     environment: &Environment,
 ) -> Result<StateMachine, ServerError> {
-    let (mut failure, mut blocks) = (None, BlockReader::default());
+    let mut failure = None;
+    let mut blocks = BlockReader::default();
     let valid_blocks = reader.map_while(|block| block.map_err(|error| failure = Some(error)).ok());
     let parts = valid_blocks.map(|block| blocks.read(&block));
     let restored = environment.prefetch(parts, |parts| StateMachine::assemble(parts));

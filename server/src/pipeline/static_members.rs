@@ -78,7 +78,8 @@ impl Pipeline {
         // kind of entry.
         let mut password = [0; 16];
         self.shared.environment.fill(&mut password)?;
-        let (id, time_ms) = (self.new_session_id(), self.time_ms());
+        let id = self.new_session_id();
+        let time_ms = self.time_ms();
         let request = Reconfiguration {
             members: Some(next.to_string()),
             version: current.version,
@@ -232,7 +233,8 @@ mod tests {
 
     #[test]
     fn membership_changes_when_old_and_new_majorities_agree() {
-        let (three, five) = (list(&LINES[..3]), list(&LINES));
+        let three = list(&LINES[..3]);
+        let five = list(&LINES);
         assert_eq!(next(&three, &[(1, &three), (2, &three), (3, &three)]), None);
         // These servers are a majority of the new list, but not of the current voters.
         assert_eq!(next(&three, &[(1, &three), (3, &five), (4, &five), (5, &five)]), None);

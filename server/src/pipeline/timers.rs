@@ -173,7 +173,8 @@ impl Pipeline {
         let status = self.consensus.status();
         if status.leader == Some(peer) {
             self.consensus.forget_leader();
-            let (own, voters) = (self.consensus.id(), &self.log.membership().voters);
+            let own = self.consensus.id();
+            let voters = &self.log.membership().voters;
             let turn = voters.iter().filter(|id| **id <= own && **id != peer).count() as u32;
             self.timers.campaign = Some((Instant::now() + CAMPAIGN_TURN * turn, status.term));
         }

@@ -89,7 +89,8 @@ impl TlsServer {
     /// Returns an error that names the setting and the file if a store cannot be loaded.
     pub(crate) fn open(settings: &Settings) -> Result<TlsServer, ServerError> {
         let config = Reloading::open(settings, config)?;
-        let (handshakes, expected) = (AtomicUsize::new(0), Mutex::default());
+        let handshakes = AtomicUsize::new(0);
+        let expected = Mutex::default();
         Ok(TlsServer { settings: settings.clone(), config, handshakes, expected })
     }
 
@@ -225,7 +226,8 @@ fn config(settings: &Settings, identity: CertifiedKey) -> Result<Arc<ServerConfi
         .with_client_cert_verifier(verifier);
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
     // A resumed TLS session skips the check of the client's certificate, which may have expired.
-    (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }
 

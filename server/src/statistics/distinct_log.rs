@@ -21,7 +21,8 @@ pub(crate) struct DistinctLog(Mutex<BTreeMap<String, Instant>>);
 impl DistinctLog {
     /// Returns `true` if the line that `key` identifies may be logged.
     pub(crate) fn allows(&self, key: &str) -> bool {
-        let (now, mut logged) = (Instant::now(), lock(&self.0));
+        let now = Instant::now();
+        let mut logged = lock(&self.0);
         logged.retain(|_, at| now - *at < INTERVAL);
         let is_due = logged.len() < MAX_KEYS && !logged.contains_key(key);
         if is_due {

@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn samples_are_grouped_by_family_and_labels_stay_text() {
-        let (mut exposition, family) = (Exposition::default(), Family("b", "Help."));
+        let mut exposition = Exposition::default();
+        let family = Family("b", "Help.");
         exposition.gauge(family, &[("x", "a\"} 1\nb\\\r\u{1b}"), ("y", "é")], 1);
         exposition.histogram(Family("a", "Times."), &[("x", "")], [(0.5, 2)], (3, 1.25));
         exposition.gauge(family, &[], 2);

@@ -16,7 +16,8 @@ impl LogRateLimit {
     /// Like [`allows`](Self::allows), but with one line per `interval_ms`.
     pub(crate) fn allows_every(&self, interval_ms: i64, now_ms: i64) -> bool {
         // A stored value of 0 means that nothing has been logged yet.
-        let (now_ms, last_ms) = (now_ms.max(1), self.0.load(Ordering::Relaxed));
+        let now_ms = now_ms.max(1);
+        let last_ms = self.0.load(Ordering::Relaxed);
         let is_due = last_ms == 0 || now_ms - last_ms >= interval_ms;
         if is_due {
             self.0.store(now_ms, Ordering::Relaxed);

@@ -38,7 +38,8 @@ mod tests {
 
     #[test]
     fn warns_after_a_delay_and_then_at_the_interval() {
-        let (start, mut warning) = (Instant::now(), RepeatedWarning::new(Duration::from_secs(20)));
+        let start = Instant::now();
+        let mut warning = RepeatedWarning::new(Duration::from_secs(20));
         let holds = |second: u64| !(50..52).contains(&second);
         let is_due =
             |second: &u64| warning.is_due(holds(*second), start + Duration::from_secs(*second));

@@ -172,7 +172,8 @@ fn largest(bucket: usize) -> u64 {
     if bucket < EXACT {
         return bucket;
     }
-    let (power, step) = ((bucket - EXACT) / STEPS + 7, (bucket - EXACT) % STEPS);
+    let power = (bucket - EXACT) / STEPS + 7;
+    let step = (bucket - EXACT) % STEPS;
     let width = 1_u64 << (power - STEPS.ilog2() as u64);
     (1_u64 << power) + step * width + (width - 1)
 }

@@ -46,7 +46,8 @@ fn call(server: &Server, user: Option<&str>, route: &str, body: Option<Value>) -
     let headers = Vec::from_iter(authorization.as_deref().map(|text| ("Authorization", text)));
     let method = if body.is_some() { "POST" } else { "GET" };
     let body = body.map(|body| body.to_string()).unwrap_or_default();
-    let (address, path) = (server.admin_address().unwrap(), format!("/console/api/{route}"));
+    let address = server.admin_address().unwrap();
+    let path = format!("/console/api/{route}");
     let reply = request(address, method, &path, &headers, body.as_bytes()).unwrap();
     (reply.status, serde_json::from_slice(&reply.body).unwrap())
 }
@@ -86,7 +87,8 @@ fn named(name: &str) -> SubmitOptions {
 #[tokio::test(flavor = "multi_thread")]
 async fn queue_is_hidden_from_callers_that_its_acl_excludes() {
     let server = serve(&[]);
-    let (ann, anyone) = (connect(&server, ANN).await, connect(&server, None).await);
+    let ann = connect(&server, ANN).await;
+    let anyone = connect(&server, None).await;
     let submit = async |client: &Client, root: &str, payload: &'static str| {
         TaskQueue::new(client.clone(), root).submit(payload.into(), named("f")).await.unwrap()
     };
@@ -172,7 +174,8 @@ async fn actions_follow_the_recipes_and_keep_the_acl_of_the_queue() {
 #[tokio::test(flavor = "multi_thread")]
 async fn administrator_cannot_change_a_queue_that_its_acl_protects() {
     let server = serve(&[]);
-    let (ann, operator) = (connect(&server, ANN).await, connect(&server, Some("ops:pw")).await);
+    let ann = connect(&server, ANN).await;
+    let operator = connect(&server, Some("ops:pw")).await;
     let queue = TaskQueue::new(ann.clone(), "/jobs");
     let task = queue.submit("payload".into(), named("f")).await.unwrap();
     operator.set_acl("/", &Acl::creator_all(), -1).await.unwrap();

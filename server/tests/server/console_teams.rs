@@ -181,7 +181,8 @@ fn served_routes(server: &Server, method: &str) -> BTreeSet<String> {
 
 /// Returns the stat of every znode, which any change of the tree alters.
 async fn stats(operator: &Client) -> BTreeMap<String, Stat> {
-    let (mut stats, mut paths) = (BTreeMap::new(), vec!["/".to_owned()]);
+    let mut stats = BTreeMap::new();
+    let mut paths = vec!["/".to_owned()];
     while let Some(path) = paths.pop() {
         let (children, stat) = operator.get_children(&path).await.unwrap();
         paths.extend(children.iter().map(|name| format!("{}/{name}", path.trim_end_matches('/'))));
@@ -444,7 +445,8 @@ async fn sasl_user_logs_in_with_its_password() {
 #[tokio::test(flavor = "multi_thread")]
 async fn team_logs_in_with_the_certificate_of_its_clients() {
     let dir = tempfile::tempdir().unwrap();
-    let (servers, clients) = (Authority::new("servers"), Authority::new("clients"));
+    let servers = Authority::new("servers");
+    let clients = Authority::new("clients");
     let file = |name, text: &str| write(dir.path(), name, text).to_str().unwrap().to_owned();
     let key_store = file("server.pem", &servers.issue("server").pem());
     let (server, operator) = serve_teams(&[

@@ -20,7 +20,8 @@ fn server() -> (Server, RawClient) {
 }
 
 fn metric(address: &str, name: &str) -> u64 {
-    let (text, start) = (ask(address, "mntr"), format!("zk_{name}\t"));
+    let text = ask(address, "mntr");
+    let start = format!("zk_{name}\t");
     text.lines().find_map(|line| line.strip_prefix(&start)).unwrap().parse().unwrap()
 }
 
@@ -49,7 +50,8 @@ fn replace(client: &mut RawClient, from: &str, to: &str, data: &str) -> bool {
 #[test]
 fn new_data_stops_at_the_limit_until_znodes_are_deleted() {
     let (server, mut client) = server();
-    let (address, data) = (server.address(), "x".repeat(5000));
+    let address = server.address();
+    let data = "x".repeat(5000);
     fill(&mut client, "/big", &data, 0);
     fill(&mut client, "/small-", "", SEQUENTIAL);
     assert!((LIMIT - 300..=LIMIT).contains(&metric(&address, "data_bytes")));
@@ -82,7 +84,8 @@ fn refused_write_reports_its_own_error_first() {
 #[test]
 fn each_reserve_is_bounded_and_survives_the_exhaustion_of_the_others() {
     let (server, mut client) = server();
-    let (address, name) = (server.address(), "n".repeat(1000));
+    let address = server.address();
+    let name = "n".repeat(1000);
     let tasks = fill(&mut client, "/task", &"x".repeat(5000), 0);
     let result = "x".repeat(10_000);
     let mut finish =

@@ -91,7 +91,8 @@ fn acknowledged_writes_survive_a_restart_of_all_servers() {
 fn lagging_server_catches_up_from_a_snapshot() {
     let mut ensemble = Ensemble::with(3, "snapCount=50\n");
     let leader = ensemble.leader();
-    let (lagging, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let lagging = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     ensemble.connect(lagging).create("/before", "");
     ensemble.stop(lagging);
     let mut client = ensemble.connect(other);
@@ -204,7 +205,8 @@ fn observers_serve_clients_but_do_not_vote() {
 
 #[test]
 fn server_with_foreign_data_or_a_duplicate_id_cannot_join() {
-    let (mut ours, mut theirs) = (Ensemble::of(3), Ensemble::of(3));
+    let mut ours = Ensemble::of(3);
+    let mut theirs = Ensemble::of(3);
     let outsider = (ours.leader() + 1) % 3;
     let mut foreign = theirs.connect(outsider);
     foreign.create("/theirs", "");

@@ -121,9 +121,11 @@ fn cons_reports_the_last_response() {
     let assert_last =
         |client: &RawClient, operation: &str, xid: &str, received: &str, sent: &str| {
             let fields = fields(&target, client);
-            let (lop, lcxid) = (fields["lop"].as_str(), fields["lcxid"].as_str());
+            let lop = fields["lop"].as_str();
+            let lcxid = fields["lcxid"].as_str();
             assert_eq!((lop, lcxid), (operation, xid), "{fields:?}");
-            let (recved, out) = (fields["recved"].as_str(), fields["sent"].as_str());
+            let recved = fields["recved"].as_str();
+            let out = fields["sent"].as_str();
             assert_eq!((recved, out), (received, sent), "{fields:?}");
             assert_eq!(fields["sid"], format!("{:#x}", client.id()));
             assert_eq!(fields["to"], client.session.granted.timeout_ms.to_string());
@@ -446,7 +448,8 @@ fn dump_shows_sessions_ephemerals_and_connections() {
 #[test]
 fn watches_are_listed_by_session_and_by_path() {
     let target = Target::start();
-    let (mut first, mut second) = (target.connect(), target.connect());
+    let mut first = target.connect();
+    let mut second = target.connect();
     let node = target.path("/node");
     first.create(&node, "");
     first.get(&node, true);

@@ -71,7 +71,8 @@ fn stopping_leader_waits_for_a_successor() {
     }
     ensemble.stop(leader);
     let terms = terms(&ensemble, leader);
-    let (last, original) = (terms[terms.len() - 1], terms[terms.len() - 50]);
+    let last = terms[terms.len() - 1];
+    let original = terms[terms.len() - 50];
     assert!(last > original, "the log has no entry from a new leader: {terms:?}");
     ensemble.start(leader);
     ensemble.connect(leader).stat("/n99");

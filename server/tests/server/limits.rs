@@ -28,7 +28,8 @@ fn too_many_identities_close_only_the_offending_connection() {
     let mut greedy = RawClient::connect(&server.address());
     let user = "u".repeat(1_200);
     let codes: Vec<_> = (0..4).map(|i| greedy.auth("digest", &format!("{user}{i}:pw"))).collect();
-    let (ok, auth_failed) = (Some(ErrorCode::Ok), Some(ErrorCode::AuthFailed));
+    let ok = Some(ErrorCode::Ok);
+    let auth_failed = Some(ErrorCode::AuthFailed);
     assert_eq!(codes, [ok, ok, ok, auth_failed]);
     assert!(greedy.reply().is_none());
     let mut other = RawClient::connect(&server.address());
@@ -39,8 +40,8 @@ fn too_many_identities_close_only_the_offending_connection() {
 fn connection_over_the_limit_is_closed_immediately() {
     for property in ["-Dzookeeper.maxCnxns=2", "-Dzookeeper.maxClientCnxns=2"] {
         let server = server(property);
-        let (first, mut second) =
-            (RawClient::connect(&server.address()), RawClient::connect(&server.address()));
+        let first = RawClient::connect(&server.address());
+        let mut second = RawClient::connect(&server.address());
         assert_eq!(connection(&server.address()).rest().unwrap(), "", "{property}");
         second.create("/a", "still connected");
         drop(first);
@@ -73,7 +74,8 @@ fn multi_read_rejects_operations_beyond_the_byte_limit() {
     let mut client = RawClient::connect(&server.address());
     client.create("/big", &"x".repeat(60_000));
     let read = || {
-        let (path, watch) = ("/big".to_owned(), false);
+        let path = "/big".to_owned();
+        let watch = false;
         MultiOp::GetData(GetDataRequest { path, watch })
     };
     let ops = (0..3).map(|_| read()).collect();
@@ -139,7 +141,8 @@ fn watch_memory_is_limited_for_each_connection_and_in_total() {
         let mut client = RawClient::connect(&server.address());
         (client.call(OpCode::SetWatches2, &request), client)
     };
-    let ((accepted, _moved), (refused, mut closed)) = (restore("d"), restore("e"));
+    let (accepted, _moved) = restore("d");
+    let (refused, mut closed) = restore("e");
     assert_eq!(accepted.code(), Some(ErrorCode::Ok));
     assert_eq!((refused.code(), refused.zxid), (Some(ErrorCode::QuotaExceeded), 1));
     assert!(closed.reply().is_none());
@@ -148,8 +151,8 @@ fn watch_memory_is_limited_for_each_connection_and_in_total() {
 #[test]
 fn watches_are_limited_per_connection() {
     let server = server("-Dpinfold.watchesPerConnection=3");
-    let (mut greedy, mut other) =
-        (RawClient::connect(&server.address()), RawClient::connect(&server.address()));
+    let mut greedy = RawClient::connect(&server.address());
+    let mut other = RawClient::connect(&server.address());
     let data = |path: &str| GetDataRequest { path: path.into(), watch: true };
     for path in ["/a", "/b", "/c"] {
         greedy.create(path, "");

@@ -29,7 +29,9 @@ impl Member {
     fn new(id: usize, others: &[&Member]) -> Member {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("myid"), id.to_string()).unwrap();
-        let (peer, election, client) = (free_port(), free_port(), free_port());
+        let peer = free_port();
+        let election = free_port();
+        let client = free_port();
         let line = format!("server.{id}=127.0.0.1:{peer}:{election};127.0.0.1:{client}");
         let mut text =
             format!("dataDir={}\ntickTime=500\nstandaloneEnabled=false\n", dir.path().display());
@@ -249,7 +251,8 @@ fn reconfig_fails_if_the_new_servers_never_connect() {
     let mut client = single.connect();
     let before = wait_for_configuration(&mut client);
     assert_eq!(client.auth("digest", "super:test"), Some(ErrorCode::Ok));
-    let (absent, another) = (Member::new(2, &[]), Member::new(3, &[]));
+    let absent = Member::new(2, &[]);
+    let another = Member::new(3, &[]);
     let joining = format!("{},{}", absent.line, another.line);
     client.send(OpCode::Reconfig, &reconfig(&joining, "", -1));
     client.send(OpCode::Ping, &());

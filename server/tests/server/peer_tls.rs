@@ -52,7 +52,8 @@ fn peers_replicate_over_tls_and_reject_plaintext() {
 
 #[test]
 fn server_with_an_untrusted_or_mismatched_certificate_cannot_join() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let authority = Authority::new("ours");
     let good = settings(dir.path(), &authority);
     let mut ensemble = Ensemble::with(3, &good);

@@ -42,7 +42,9 @@ fn writes_with_a_null_path_fail_but_consume_a_zxid() {
     let mut client = target.connect();
     let acl = jute::to_bytes(&Acl::open_unsafe());
     let without_path = |fields: &[&[u8]]| [&[0xff; 4], &fields.concat()[..]].concat();
-    let (any, null, plain) = (&[0xff; 4][..], &[0xff; 4][..], &[0; 4][..]);
+    let any = &[0xff; 4][..];
+    let null = &[0xff; 4][..];
+    let plain = &[0; 4][..];
     let writes = [
         (OpCode::Create, without_path(&[null, &acl, plain]), ErrorCode::MarshallingError),
         (OpCode::Create2, without_path(&[null, &acl, plain]), ErrorCode::MarshallingError),

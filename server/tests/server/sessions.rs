@@ -35,7 +35,8 @@ fn timeout_is_renegotiated_on_each_connection() {
     let target = Target::start();
     let first = target.connect();
     for (requested, expected) in [(5000, 5000), (1, 4000), (1_000_000, 40_000)] {
-        let (session_id, password) = (first.id(), first.session.granted.password.clone());
+        let session_id = first.id();
+        let password = first.session.granted.password.clone();
         let request = ConnectRequest { session_id, password, ..handshake(requested) };
         assert_eq!(
             RawClient::open(&target.address, &request).unwrap().session.granted.timeout_ms,

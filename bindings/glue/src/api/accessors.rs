@@ -31,7 +31,8 @@ impl Accessor {
 impl RecordType {
     /// Returns the record's accessors, each with the field that it reads.
     pub fn accessors(&self) -> impl Iterator<Item = (&'static Accessor, &'static FieldType)> {
-        let (all, fields) = (accessors_of(self.name), self.fields);
+        let all = accessors_of(self.name);
+        let fields = self.fields;
         all.iter().flat_map(move |accessor| {
             let read = fields.iter().filter(|field| field.name == accessor.field);
             read.map(move |field| (accessor, field))

@@ -69,7 +69,8 @@ fn any_tls_option_enables_tls() {
 
 #[test]
 fn sasl_requires_both_user_and_password() {
-    let (user, password) = (("sasl_user", "ann".into()), ("sasl_password", "secret".into()));
+    let user = ("sasl_user", "ann".into());
+    let password = ("sasl_password", "secret".into());
     let both = [user, password];
     assert_eq!(effect(&both[..1]).unwrap_err().message, "sasl_user requires sasl_password");
     assert_eq!(effect(&both[1..]).unwrap_err().message, "sasl_password requires sasl_user");

@@ -65,7 +65,8 @@ impl Recipes {
                 Ok(Value::Done)
             }
             "counter_compare_and_set" => {
-                let (expected, number) = (call.number("expected"), call.number("number"));
+                let expected = call.number("expected");
+                let number = call.number("number");
                 Ok(Value::Bool(counter.compare_and_set(expected, number).await?))
             }
             _ => Err(not_implemented(&call)),

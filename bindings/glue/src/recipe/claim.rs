@@ -170,7 +170,8 @@ impl Recipes {
 /// Reads the failure description and the stack trace from the call's arguments. This is used by the
 /// operations that report a task as failed.
 pub(super) fn failure(call: &mut RecipeCall) -> (Failure, String) {
-    let (reason, retryable) = (call.text("reason"), call.boolean("retryable"));
+    let reason = call.text("reason");
+    let retryable = call.boolean("retryable");
     (Failure { reason, retryable }, call.text("trace"))
 }
 

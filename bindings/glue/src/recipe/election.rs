@@ -80,7 +80,8 @@ impl Recipes {
                 let policy =
                     if verb == "run" { OnExpiredClient::Fail } else { OnExpiredClient::Warn };
                 let terms = internal::terms(&self.candidate(&mut call), call.bytes("data"), policy);
-                let (latest, is_stopping) = (AtomicU64::new(0), watch::Sender::new(false));
+                let latest = AtomicU64::new(0);
+                let is_stopping = watch::Sender::new(false);
                 let losses = (verb == "run").then(Mutex::default);
                 self.register(
                     ticket,

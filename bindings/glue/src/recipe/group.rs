@@ -129,7 +129,8 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "join" => {
-                let (id, data) = (call.text("id"), call.bytes("data"));
+                let id = call.text("id");
+                let data = call.bytes("data");
                 let capacity = call.u32("capacity");
                 let membership = self.group(&mut call).join(&id, data, capacity).await?;
                 let record = Record::new([
@@ -141,7 +142,8 @@ impl Recipes {
                 Ok(Value::Record(record))
             }
             "update" => {
-                let (recipe, data) = (call.handle(), call.bytes("data"));
+                let recipe = call.handle();
+                let data = call.bytes("data");
                 let update = async |membership: &Membership| membership.update(data).await;
                 self.find::<Membership>(recipe)?.write(recipe, update).await??;
                 Ok(Value::Done)
@@ -185,7 +187,8 @@ impl Recipes {
                 Ok(Value::Recipe(ticket))
             }
             "next" => {
-                let (recipe, wait_ms) = (call.handle(), u64::try_from(call.number("wait_ms")).ok());
+                let recipe = call.handle();
+                let wait_ms = u64::try_from(call.number("wait_ms")).ok();
                 let cache = self.find::<Cache>(recipe)?;
                 let change = cache.wait(recipe, async |cache| match wait_ms {
                     None => Some(cache.change_or_error().await),

@@ -84,7 +84,8 @@ impl Recipe for HostedWorker {
 
 impl HostedWorker {
     pub(super) fn new(kind: WorkerKind, inbox: Arc<Inbox>) -> HostedWorker {
-        let (host, probe) = (Arc::clone(kind.worker().host()), Default::default());
+        let host = Arc::clone(kind.worker().host());
+        let probe = Default::default();
         HostedWorker { host, kind, inbox, probe }
     }
 
@@ -104,8 +105,8 @@ impl HostedWorker {
     fn convert(&self, event: WorkerEvent) -> RecipeEvent {
         match event {
             WorkerEvent::Assigned(Assignment { task, payload, attempt, token, name }) => {
-                let (worker, event) =
-                    (self.host.worker_id().to_owned(), RecipeEvent::task(Kind::Assigned, task));
+                let worker = self.host.worker_id().to_owned();
+                let event = RecipeEvent::task(Kind::Assigned, task);
                 RecipeEvent { worker, payload, attempt, token, item: name, ..event }
             }
             WorkerEvent::Revoked { task, token, cause, reason } => {

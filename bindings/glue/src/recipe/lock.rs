@@ -120,7 +120,8 @@ impl Recipes {
             "read_write_lock_acquire" => {
                 let lock = self.read_write_lock(&mut call);
                 let lock = lock.remove_when_empty(call.boolean("remove_when_empty"));
-                let (data, is_write) = (call.bytes("data"), call.number("mode") == 2);
+                let data = call.bytes("data");
+                let is_write = call.number("mode") == 2;
                 let acquired = if is_write {
                     acquire_within_wait(&mut call, lock.try_write(data.clone()), lock.write(data))
                         .await?
@@ -146,7 +147,8 @@ impl Recipes {
                 participants(self.semaphore(&mut call).participants().await)
             }
             "hold_write" => {
-                let (recipe, ops) = (call.handle(), call.multi_ops("ops"));
+                let recipe = call.handle();
+                let ops = call.multi_ops("ops");
                 let write = async |held: &Held| held.resource.write(ops).await;
                 Ok(Value::Multi(self.find::<Held>(recipe)?.write(recipe, write).await??))
             }

@@ -60,7 +60,8 @@ impl Recipes {
                 Ok(Value::Recipe(ticket))
             }
             "assign" => {
-                let (recipe, task) = (call.handle(), task_id(&call.text("task"))?);
+                let recipe = call.handle();
+                let task = task_id(&call.text("task"))?;
                 let worker = Some(call.text("worker")).filter(|worker| !worker.is_empty());
                 self.find::<Master>(recipe)?.borrow(recipe).await?.assign(task, worker);
                 Ok(Value::Done)

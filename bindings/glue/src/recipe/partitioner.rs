@@ -40,7 +40,9 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         if verb == "start" {
-            let (path, id, items) = (call.text("path"), call.text("id"), call.strings("items"));
+            let path = call.text("path");
+            let id = call.text("id");
+            let items = call.strings("items");
             let capacity = call.u32("capacity");
             let started = Partitioner::start(&self.session, &path, &id, items, capacity).await?;
             self.register(ticket, started);
@@ -51,7 +53,8 @@ impl Recipes {
             return self.stop::<Partitioner>(recipe).await;
         }
         if verb == "write" {
-            let (item, ops) = (call.text("item"), call.multi_ops("ops"));
+            let item = call.text("item");
+            let ops = call.multi_ops("ops");
             let write = async |partitioner: &Partitioner| partitioner.write(&item, ops).await;
             return Ok(Value::Multi(
                 self.find::<Partitioner>(recipe)?.write(recipe, write).await??,

@@ -37,7 +37,9 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         if verb == "start" {
-            let (path, data, mode) = (call.text("path"), call.bytes("data"), mode(&mut call)?);
+            let path = call.text("path");
+            let data = call.bytes("data");
+            let mode = mode(&mut call)?;
             let node = PersistentNode::start(&self.session, &path, data, mode)?;
             self.register(ticket, node);
             return Ok(Value::Recipe(ticket));

@@ -26,7 +26,8 @@ impl Recipes {
                 return Ok(taken.unwrap_or(Value::Null));
             }
             "put_back" => {
-                let (data, path) = (call.bytes("data"), call.text("item"));
+                let data = call.bytes("data");
+                let path = call.text("item");
                 let requeue = queue.put_back(QueueItem { data, priority: 0, path });
                 // Closing the client aborts pending operations, so we return the item to its queue
                 // from a separate task. `shutdown` waits until the item is back in the queue.

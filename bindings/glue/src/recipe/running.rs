@@ -106,8 +106,9 @@ impl<T: Recipe> Running<T> {
     }
 
     pub(super) fn share(&self) -> Running<T> {
-        let (slot, event_task, stopping) =
-            (self.slot.clone(), self.event_task.clone(), self.stopping.clone());
+        let slot = self.slot.clone();
+        let event_task = self.event_task.clone();
+        let stopping = self.stopping.clone();
         Running { slot, event_task, stopping, settling: self.settling.clone() }
     }
 
@@ -205,7 +206,8 @@ impl<T: Recipe> AnyRunning for Running<T> {
     }
 
     fn forward_events(&self, recipe: u64, recipes: Arc<Recipes>) {
-        let (shared, settling) = (self.share(), self.settling.clone());
+        let shared = self.share();
+        let settling = self.settling.clone();
         let runtime = recipes.runtime.clone();
         let event_task = runtime.spawn(async move {
             let mut loss = None;

@@ -57,7 +57,8 @@ impl Recipes {
 }
 
 fn definition(name: String, call: &mut RecipeCall) -> Result<ScheduleDefinition, Error> {
-    let (cron, zone) = (call.text("cron"), call.text("zone"));
+    let cron = call.text("cron");
+    let zone = call.text("zone");
     let timing = Timing::from_arguments(cron, zone, call.milliseconds("every_ms")?)?;
     let missed = usize::try_from(call.number("missed")).ok();
     let missed = missed.and_then(|index| MISSED_POLICIES.get(index).copied()).unwrap_or_default();

@@ -36,12 +36,14 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "submit" => {
-                let (queue, payload) = (self.task_queue(&mut call), call.bytes("payload"));
+                let queue = self.task_queue(&mut call);
+                let payload = call.bytes("payload");
                 let task = queue.submit_with(payload, task_options(&mut call)?).await?;
                 Ok(Value::Task(task.to_string()))
             }
             "submit_many" | "submit_many_keyed" => {
-                let (queue, payloads) = (self.task_queue(&mut call), call.payloads("payloads"));
+                let queue = self.task_queue(&mut call);
+                let payloads = call.payloads("payloads");
                 let keys = (verb == "submit_many_keyed").then(|| call.strings("keys"));
                 let batch = batch(payloads, keys, &mut call)?;
                 Ok(task_ids(&queue.submit_batch_with(batch).await?))
@@ -79,7 +81,8 @@ impl Recipes {
                 result(&root, self.task_queue_at(&root).result_with_cause(&task).await?)
             }
             "find" => {
-                let (queue, key) = (self.task_queue(&mut call), call.text("key"));
+                let queue = self.task_queue(&mut call);
+                let key = call.text("key");
                 Ok(KeyedTask::find(&queue, &key).await?.map_or(Value::Null, keyed_task))
             }
             "job" | "jobs" | "job_counts" | "next_progress" | "workflow" | "cancel_workflow" => {
@@ -154,7 +157,8 @@ fn batch(
     keys: Option<Vec<String>>,
     call: &mut RecipeCall,
 ) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
-    let (count, key) = (payloads.len(), call.text("key"));
+    let count = payloads.len();
+    let key = call.text("key");
     let options = task_options(call)?;
     if !key.is_empty() && (count > 1 || keys.is_some()) {
         let message = "key identifies a single task; pass one key per payload in keys instead";
@@ -222,7 +226,8 @@ fn long(number: u64) -> Field {
 }
 
 fn metrics(QueueReport { metrics, delayed, .. }: &QueueReport) -> Record {
-    let (counts, oldest) = (&metrics.counts, metrics.oldest_waiting_ms);
+    let counts = &metrics.counts;
+    let oldest = metrics.oldest_waiting_ms;
     let mut fields = vec![
         ("waiting", long(counts.waiting)),
         ("assigned", long(counts.assigned)),

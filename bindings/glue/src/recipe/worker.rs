@@ -43,7 +43,8 @@ impl Recipes {
                 Ok(self.register_worker(ticket, WorkerKind::App(worker)))
             }
             "stop" => {
-                let (recipe, grace) = (call.handle(), call.milliseconds("grace_ms")?);
+                let recipe = call.handle();
+                let grace = call.milliseconds("grace_ms")?;
                 let stop = self.stop_worker(recipe, Duration::from_millis(grace));
                 self.services.stop::<HostedWorker>(recipe, stop).await
             }

@@ -84,7 +84,8 @@ pub(crate) fn prepare() -> io::Result<()> {
 /// own use of Tokio has already created it.
 fn create() -> io::Result<Option<OpenSocket>> {
     // A new descriptor always gets the lowest free number, so occupy the numbers below the floor.
-    let (placeholder, floor) = (OwnedFd::from(io::pipe()?.0), floor());
+    let placeholder = OwnedFd::from(io::pipe()?.0);
+    let floor = floor();
     let duplicates = || repeat_with(|| placeholder.try_clone()).map_while(Result::ok);
     let mut occupied: Vec<OwnedFd> = duplicates().take_while(|fd| fd.as_raw_fd() < floor).collect();
     let mut free: Vec<OwnedFd> = duplicates().take(CANDIDATES).collect();

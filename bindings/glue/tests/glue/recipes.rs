@@ -128,7 +128,8 @@ fn every_recipe_operation_is_implemented() {
 #[test]
 fn lock_is_exclusive_and_fences_writes() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (first, second) = (open(&server), open(&server));
+    let first = open(&server);
+    let second = open(&server);
     let held = acquire(&first, -1);
     assert_eq!(acquire(&second, 0), Value::Null);
     assert_eq!(acquire(&second, 1), Value::Null);
@@ -153,7 +154,8 @@ fn lock_is_exclusive_and_fences_writes() {
 #[test]
 fn cancelled_acquire_leaves_the_lock_queue() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (first, second) = (open(&server), open(&server));
+    let first = open(&server);
+    let second = open(&server);
     let held = acquire(&first, -1);
     let pending = second.submit(Op::recipe("lock_acquire", vec!["/lock".into()]).unwrap()).unwrap();
     wait_for_contenders(&first, 2);
@@ -175,7 +177,8 @@ fn cancelled_acquire_leaves_the_lock_queue() {
 #[test]
 fn timed_out_acquire_leaves_the_lock_queue() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (first, second) = (open(&server), open(&server));
+    let first = open(&server);
+    let second = open(&server);
     let _held = acquire(&first, -1);
     let pending = Op::recipe("lock_acquire", vec!["/lock".into()]).unwrap();
     let error = second.call(pending, Some(Duration::from_millis(1))).unwrap_err();
@@ -203,7 +206,8 @@ fn observer_is_notified_of_leader_changes() {
 #[test]
 fn task_keeps_its_attempt_if_the_host_hangs_right_after_the_start() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (hung, other) = (open(&server), open(&server));
+    let hung = open(&server);
+    let other = open(&server);
     let start = |client, name, id: &str| call(client, name, vec!["/app".into(), id.into()]);
     start(&other, "master_start", "m").unwrap();
     start(&hung, "worker_start", "hung").unwrap();
@@ -237,7 +241,8 @@ fn drain_until_closed(client: &Client) -> Vec<Item> {
 #[test]
 fn closing_the_client_stops_recipes_and_releases_resources() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (client, other) = (open(&server), open(&server));
+    let client = open(&server);
+    let other = open(&server);
     let other_lock = acquire(&other, -1).handle().unwrap();
     let start = |name, arguments| call(&client, name, arguments).unwrap().handle().unwrap();
     let running = [
@@ -296,7 +301,8 @@ fn closing_the_client_stops_recipes_and_releases_resources() {
 #[test]
 fn closing_the_client_ends_a_worker_before_it_unregisters() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (client, other) = (open(&server), open(&server));
+    let client = open(&server);
+    let other = open(&server);
     let worker = call(&client, "worker_start", vec!["/app".into(), "w".into()]).unwrap();
     client.drain(usize::MAX);
     client.close();
@@ -312,7 +318,8 @@ fn closing_the_client_ends_a_worker_before_it_unregisters() {
 #[test]
 fn closing_the_client_lets_a_pending_completion_finish() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (client, other) = (open(&server), open(&server));
+    let client = open(&server);
+    let other = open(&server);
     call(&other, "locking_queue_put", vec!["/queue".into(), Bytes::new().into()]).unwrap();
     let item = call(&client, "locking_queue_consume", vec!["/queue".into()]).unwrap();
     let complete = Op::recipe("locking_queue_complete", vec![item.handle().unwrap().into()]);
@@ -328,7 +335,8 @@ fn lapsed_lock_is_kept_for_the_safety_margin_if_the_session_survives() {
     let server = Server::start(ServerOptions::default()).unwrap();
     let mut options = Options::new(server.address());
     options.set("session_timeout_ms", 4_000_u32).unwrap();
-    let (client, rival) = (Client::open(options).unwrap(), open(&server));
+    let client = Client::open(options).unwrap();
+    let rival = open(&server);
     let acquired_at = Instant::now();
     let hold = acquire(&client, -1).handle().unwrap();
     server.call("pause_link", vec![client.session_id().into()]).unwrap();
@@ -368,7 +376,8 @@ fn rejected_result_fails_the_attempt() {
 #[test]
 fn stalled_host_never_gets_a_revocation_without_its_assignment() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (client, other) = (open(&server), open(&server));
+    let client = open(&server);
+    let other = open(&server);
     call(&other, "master_start", vec!["/app".into(), "m".into()]).unwrap();
     let submit = || {
         let arguments = vec!["/app".into(), Bytes::new().into()];
@@ -419,7 +428,8 @@ fn ending_of_a_handler_decides_the_settlement() {
     let server = Server::start(ServerOptions::default()).unwrap();
     let client = open(&server);
     call(&client, "master_start", vec!["/app".into(), "m".into()]).unwrap();
-    let (abilities, handlers) = (Vec::<String>::new(), vec![String::new(), "mail".to_owned()]);
+    let abilities = Vec::<String>::new();
+    let handlers = vec![String::new(), "mail".to_owned()];
     let serve = vec!["/app".into(), "w".into(), 1_u32.into(), abilities.into(), handlers.into()];
     let worker = call(&client, "worker_serve", serve).unwrap().handle().unwrap();
     // With an hour of backoff, only an explicit delay leads to another attempt within the test.

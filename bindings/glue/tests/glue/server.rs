@@ -24,7 +24,8 @@ fn wait_for_state(client: &Client, expected: SessionState) {
 }
 
 fn create(client: &Client, path: &str) -> i64 {
-    let (data, mode) = (Some("".into()), CreateMode::Ephemeral);
+    let data = Some("".into());
+    let mode = CreateMode::Ephemeral;
     let acl = Acl::open_unsafe().to_vec();
     let request = Request::Create { path: path.to_owned(), data, mode, acl, ttl_ms: 0 };
     match client.call(request.into(), TIMEOUT).unwrap() {
@@ -36,7 +37,8 @@ fn create(client: &Client, path: &str) -> i64 {
 #[test]
 fn clients_observe_injected_faults() {
     let server = Server::start(ServerOptions::default()).unwrap();
-    let (client, other) = (open(&server), open(&server));
+    let client = open(&server);
+    let other = open(&server);
     let session = client.session_id();
     let call = |name, arguments| server.call(name, arguments).unwrap();
     for interruption in ["cut_link", "crash"] {

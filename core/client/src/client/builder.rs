@@ -41,7 +41,8 @@ impl ClientBuilder {
     /// queue, which otherwise get the queue's ACL.
     #[must_use]
     pub fn with_default_acl(mut self, acl: Vec<Acl>) -> ClientBuilder {
-        (self.options.default_acl, self.has_default_acl) = (acl, true);
+        self.options.default_acl = acl;
+        self.has_default_acl = true;
         self
     }
 

@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn most_recently_tried_address_comes_last() {
         let [a, b, c] = [1, 2, 3].map(|host| SocketAddr::from(([127, 0, 0, host], 2181)));
-        let (mut history, mut addresses) = (History::default(), [a, b, c]);
+        let mut history = History::default();
+        let mut addresses = [a, b, c];
         [a, b, a].into_iter().for_each(|address| history.record(address));
         history.sort(&mut addresses);
         assert_eq!(addresses, [c, b, a]);

@@ -26,7 +26,8 @@ impl FailureLog {
             return;
         }
         if self.since.is_none_or(|since| since.elapsed() >= REPEAT_AFTER) {
-            (self.logged, self.since) = (BTreeSet::new(), Some(Instant::now()));
+            self.logged = BTreeSet::new();
+            self.since = Some(Instant::now());
         }
         // A reason can contain the current time.
         let kind =

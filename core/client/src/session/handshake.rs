@@ -36,7 +36,8 @@ impl Session {
     pub(super) async fn attempt(&mut self) -> Attempt {
         self.shared.lifecycle.resumed().await;
         let addresses = &self.shared.config.hosts.addresses;
-        let (host, hosts) = (self.next_host % addresses.len(), addresses.len());
+        let host = self.next_host % addresses.len();
+        let hosts = addresses.len();
         self.address.clone_from(&addresses[host]);
         let address = self.address.clone();
         self.shared.last_failure.record_attempt(&address);
@@ -45,7 +46,8 @@ impl Session {
         // then still have time to try the others before the session expires.
         let per_host = self.shared.clock.timeout() / u32::try_from(addresses.len()).unwrap_or(1);
         let limit = per_host.min(self.shared.config.options.connect_timeout).max(MIN_ATTEMPT);
-        let (started, total_limit) = (Instant::now(), self.leave_time_for_retry(limit));
+        let started = Instant::now();
+        let total_limit = self.leave_time_for_retry(limit);
         let attempt = async {
             loop {
                 match self.handshake(&address, limit).await {
@@ -116,7 +118,8 @@ impl Session {
             return Ok(Attempt::Expired);
         }
         if is_probe {
-            (self.is_revalidated, self.last_acked_at) = (true, sent_at);
+            self.is_revalidated = true;
+            self.last_acked_at = sent_at;
             return Ok(Attempt::Reconnect);
         }
         let mut password = [0; 16];

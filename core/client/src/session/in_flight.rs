@@ -89,8 +89,8 @@ impl PendingRequest {
     /// Converts a read back into a call, so that it can be sent again.
     pub(crate) fn into_call(self) -> Option<Call> {
         let Subject::Read(request) = self.subject else { return None };
-        let (watch, lost_connections) =
-            (self.watch.map(|(_, _, target)| target), self.lost_connections + 1);
+        let watch = self.watch.map(|(_, _, target)| target);
+        let lost_connections = self.lost_connections + 1;
         Some(Call {
             watch,
             extension: self.extension,

@@ -21,7 +21,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// `current` is skipped unless it is the only host.
 pub(super) async fn find(config: &Config, current: usize) -> usize {
     let addresses = &config.hosts.addresses;
-    let (mut delay, mut next) = (INITIAL_DELAY, current);
+    let mut delay = INITIAL_DELAY;
+    let mut next = current;
     loop {
         sleep(delay).await;
         delay = (delay * 2).min(MAX_DELAY);

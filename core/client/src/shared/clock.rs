@@ -58,7 +58,8 @@ impl SessionClock {
 
     /// Returns the current time, for a request that the session task is about to send.
     pub(crate) fn send_time(&self) -> Instant {
-        let (sleep_us, now) = (self.sleep_us(), Instant::now());
+        let sleep_us = self.sleep_us();
+        let now = Instant::now();
         if sleep_us > self.known_sleep_us.load(Ordering::Relaxed) {
             self.known_sleep_us.store(sleep_us, Ordering::Relaxed);
             self.awake_since_us.store(self.micros_until(now), Ordering::Relaxed);

@@ -28,7 +28,8 @@ impl LastFailure {
 
     /// Returns the error for a call that timed out while waiting for the first connection.
     pub(crate) fn timeout_error(&self, options: &Options) -> Error {
-        let (hosts, limit) = (&options.hosts, options.connect_timeout);
+        let hosts = &options.hosts;
+        let limit = options.connect_timeout;
         let failure = self.lock();
         let message =
             format!("cannot connect to any server in {hosts:?} within {limit:?}: {failure}");

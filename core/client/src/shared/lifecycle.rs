@@ -32,7 +32,8 @@ impl Lifecycle {
 
     /// Returns the lifecycle of the client's next session.
     pub(super) fn successor(&self) -> Lifecycle {
-        let (client_state, suspended) = (self.client_state.clone(), self.suspended.clone());
+        let client_state = self.client_state.clone();
+        let suspended = self.suspended.clone();
         Lifecycle { client_state, suspended, ..Lifecycle::default() }
     }
 

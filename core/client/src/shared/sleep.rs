@@ -19,7 +19,8 @@ pub(super) fn total_sleep_us() -> i64 {
     // In this order, a delay between the two reads cannot look like a suspension.
     let with_sleep = continuous_time().as_micros() as i64;
     let without_sleep = monotonic_time().as_micros() as i64;
-    let (measured, known) = (with_sleep - without_sleep, TOTAL_US.load(Ordering::Relaxed));
+    let measured = with_sleep - without_sleep;
+    let known = TOTAL_US.load(Ordering::Relaxed);
     match measured > known + RESOLUTION_US {
         true => TOTAL_US.fetch_max(measured, Ordering::Relaxed).max(measured),
         false => known,

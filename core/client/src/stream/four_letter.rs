@@ -23,7 +23,8 @@ const READ_BYTES: usize = 16 << 10;
 /// 64 MiB.
 pub async fn four_letter_word(options: Options, word: &str) -> io::Result<String> {
     let config = Config::load(options).map_err(io::Error::other)?;
-    let (address, limit) = (&config.hosts.addresses[0], config.options.connect_timeout);
+    let address = &config.hosts.addresses[0];
+    let limit = config.options.connect_timeout;
     let mut stream = Stream::connect(address, &config, limit, &mut History::default()).await?;
     stream.write_all(word.as_bytes()).await?;
     let mut response = BytesMut::new();

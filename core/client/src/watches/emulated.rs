@@ -326,7 +326,8 @@ impl Tree {
         let Some(node) = self.nodes.get_mut(path) else { return };
         if !std::mem::replace(&mut node.probing[aspect as usize], true) {
             self.initial_probes += usize::from(is_initial);
-            let (path, root) = (path.clone(), self.root.clone());
+            let path = path.clone();
+            let root = self.root.clone();
             out.probes.push_back(Probe { path, aspect, root, is_initial });
         }
     }
@@ -359,7 +360,8 @@ impl Tree {
     fn descendants(&self, path: &str) -> impl DoubleEndedIterator<Item = &Arc<str>> {
         let prefix = path.trim_end_matches('/');
         // In ASCII, '0' directly follows '/', so this range contains exactly the descendants.
-        let (from, to) = (format!("{prefix}/"), format!("{prefix}0"));
+        let from = format!("{prefix}/");
+        let to = format!("{prefix}0");
         let range = (Bound::Excluded(from.as_str()), Bound::Excluded(to.as_str()));
         self.nodes.range::<str, _>(range).map(|(path, _)| path)
     }

@@ -120,7 +120,8 @@ mod tests {
     use crate::Acl;
 
     fn create(mode: CreateMode) -> MultiOp {
-        let (path, acl) = ("/x".to_owned(), Acl::open_unsafe());
+        let path = "/x".to_owned();
+        let acl = Acl::open_unsafe();
         MultiOp::Create { path, data: None, mode, acl, ttl_ms: 0 }
     }
 

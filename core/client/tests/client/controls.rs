@@ -24,7 +24,8 @@ async fn wait_for_state(client: &Client, wanted: SessionState) {
 #[tokio::test]
 async fn expire_session_ends_the_session_immediately() {
     let server = server();
-    let (first, second) = (client(&server).await, client(&server).await);
+    let first = client(&server).await;
+    let second = client(&server).await;
     create(&first, "/mine", CreateMode::Ephemeral).await;
     let session = id(&first);
     server.expire_session(session).unwrap();
@@ -38,7 +39,8 @@ async fn expire_session_ends_the_session_immediately() {
 #[tokio::test]
 async fn a_client_keeps_its_session_after_its_link_is_cut() {
     let server = server();
-    let (first, second) = (client(&server).await, client(&server).await);
+    let first = client(&server).await;
+    let second = client(&server).await;
     let session = first.session();
     server.set_link(Some(id(&first)), Link::Cut);
     wait_for_state(&first, SessionState::Suspended).await;
@@ -61,7 +63,8 @@ async fn a_client_keeps_its_session_after_its_link_is_cut() {
 #[tokio::test]
 async fn a_paused_link_blocks_requests_and_events() {
     let server = server();
-    let (first, second) = (client(&server).await, client(&server).await);
+    let first = client(&server).await;
+    let second = client(&server).await;
     create(&second, "/n", CreateMode::Persistent).await;
     let (_, _, mut watch) = first.get_watch("/n").await.unwrap();
     server.set_link(Some(id(&first)), Link::Paused);
@@ -105,7 +108,8 @@ async fn a_delayed_link_delays_both_directions() {
 async fn sessions_and_acknowledged_writes_survive_a_crash() {
     let mut server = server();
     let first = client(&server).await;
-    let (session, address) = (first.session(), server.address());
+    let session = first.session();
+    let address = server.address();
     create(&first, "/mine", CreateMode::Ephemeral).await;
     create(&first, "/w", CreateMode::Persistent).await;
     for round in 0..5 {

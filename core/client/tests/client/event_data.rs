@@ -40,7 +40,8 @@ async fn only_the_creation_of_a_small_node_carries_data() {
     client.set("/small", "", -1).await.unwrap();
     let brief = MultiOp::create("/brief", "", CreateMode::Persistent, &Acl::open_unsafe());
     client.multi(vec![brief, MultiOp::delete("/brief", -1)]).await.unwrap();
-    let (created, deleted) = (EventKind::Created, EventKind::Deleted);
+    let created = EventKind::Created;
+    let deleted = EventKind::Deleted;
     let kinds = [created, created, EventKind::DataChanged, created, deleted];
     for (index, kind) in kinds.into_iter().enumerate() {
         assert_eq!(next(&mut watch), Some((kind, index == 0)));

@@ -31,7 +31,8 @@ async fn pipelined_responses_and_events_arrive_in_order() {
     for pair in 0..PAIRS {
         let path = "/x".to_owned();
         client.submit(2 + 2 * pair, Request::GetData { path, watch: true }).unwrap();
-        let (path, data) = ("/x".to_owned(), Some(Bytes::from(pair.to_string())));
+        let path = "/x".to_owned();
+        let data = Some(Bytes::from(pair.to_string()));
         client.submit(3 + 2 * pair, Request::SetData { path, data, version: -1 }).unwrap();
     }
     let closed = client.close();
@@ -69,7 +70,8 @@ async fn close_completes_every_ticket() {
     for ticket in 0..1000 {
         client.submit(ticket, create(&format!("/{ticket}"))).unwrap();
     }
-    let (first, second) = (client.close(), client.close());
+    let first = client.close();
+    let second = client.close();
     let rejected = client.submit(1000, create("/late")).unwrap_err();
     assert_eq!((rejected.name(), rejected.outcome()), ("CLOSED", Outcome::NotApplied));
     first.await.unwrap();

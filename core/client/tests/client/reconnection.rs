@@ -93,7 +93,8 @@ async fn a_read_fails_after_three_lost_connections() {
     let server = server();
     let relay = Relay::to(&server.address()).unwrap();
     let client = Client::connect(options(relay.address())).await.unwrap();
-    let (get_data, times) = (4, 3);
+    let get_data = 4;
+    let times = 3;
     let request = async { client.get("/").await };
     let ((), read) = tokio::join!(relay.cut_each([get_data; 2], times), request);
     let error = read.unwrap_err();

@@ -49,7 +49,8 @@ async fn living_returns_the_same_new_session_to_all_callers() {
     let fixture = Fixture::new(false).await;
     assert_eq!(fixture.client.living(), fixture.client);
     fixture.expire_session().await;
-    let (next, same) = (fixture.client.living(), fixture.client.clone().living());
+    let next = fixture.client.living();
+    let same = fixture.client.clone().living();
     assert!(next == same && next != fixture.client && next.living() == next);
     let waiting = next.exists("/gone");
     fixture.relay.open();
@@ -65,7 +66,8 @@ async fn living_returns_the_same_new_session_to_all_callers() {
 #[tokio::test]
 async fn renew_session_keeps_queued_requests_and_watches() {
     let fixture = Fixture::new(true).await;
-    let (client, acl) = (&fixture.client, Acl::open_unsafe());
+    let client = &fixture.client;
+    let acl = Acl::open_unsafe();
     client.create("/there", "1", CreateMode::Persistent, &acl).await.unwrap();
     let (_, _, mut data) = client.get_watch("/there").await.unwrap();
     let mut persistent = client.add_watch("/there", AddWatchMode::Persistent).await.unwrap();
@@ -95,7 +97,8 @@ async fn renew_session_keeps_queued_requests_and_watches() {
 #[tokio::test]
 async fn calls_and_watches_of_a_bound_handle_end_with_their_session() {
     let fixture = Fixture::new(true).await;
-    let (client, bound) = (&fixture.client, fixture.client.living());
+    let client = &fixture.client;
+    let bound = fixture.client.living();
     let mut watch = bound.add_watch("/bound", AddWatchMode::Persistent).await.unwrap();
     let mut states = bound.states();
     fixture.relay.close();
@@ -125,7 +128,8 @@ async fn unanswered_handshake_leaves_time_for_another_attempt() {
         }
     };
     forward_until(client.exists("/")).await;
-    let (_frozen, expires_at) = (balancer.accept().await.unwrap(), client.expires_at());
+    let _frozen = balancer.accept().await.unwrap();
+    let expires_at = client.expires_at();
     forward_until(client.exists("/")).await;
     assert!(client.last_contact() < expires_at);
 }

@@ -112,7 +112,8 @@ async fn an_oversized_response_fails_only_its_own_request() {
     client.create("/long", vec![0; 500_000], CreateMode::Persistent, &open).await.unwrap();
     client.create("/short", "data", CreateMode::Persistent, &open).await.unwrap();
     for _ in 0..3 {
-        let (long, short) = (client.get("/long"), client.get("/short"));
+        let long = client.get("/long");
+        let short = client.get("/short");
         let error = long.await.unwrap_err();
         assert_eq!((error.name(), error.path()), ("MARSHALLING_ERROR", Some("/long")));
         assert_eq!(error.outcome(), Outcome::NotApplied);

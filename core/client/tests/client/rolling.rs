@@ -11,7 +11,8 @@ use crate::options;
 /// Writes increasing numbers until `done` is set. Returns the number of acknowledged writes and the
 /// last value written.
 async fn write(client: Client, mut done: watch::Receiver<bool>) -> (u32, u32) {
-    let (mut acknowledged, mut number) = (0, 0);
+    let mut acknowledged = 0;
+    let mut number = 0;
     while !*done.borrow_and_update() {
         number += 1;
         match client.set("/n", number.to_string(), -1).await {

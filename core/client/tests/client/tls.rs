@@ -275,7 +275,8 @@ async fn new_sessions_use_the_latest_usable_files() {
     let mut client = Client::connect(Options { tls, ..options(localhost(&server)) }).await.unwrap();
     // The trust store stays in use although its file is gone.
     std::fs::remove_file(ca_file).unwrap();
-    let (second, third) = (authority.issue("second"), authority.issue("third"));
+    let second = authority.issue("second");
+    let third = authority.issue("third");
     for (text, expected) in [
         (second.pem(), "CN=second"),
         (third.pem()[..100].to_owned(), "CN=second"),

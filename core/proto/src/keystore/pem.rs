@@ -39,7 +39,8 @@ fn remove_trust_settings(bytes: &[u8]) -> Result<Vec<u8>, StoreError> {
     const REJECTED_USES: u8 = 0xa0;
     let split = || -> der::Result<_> {
         let mut reader = SliceReader::new(bytes)?;
-        let (certificate, mut has_rejections) = (reader.tlv_bytes()?, false);
+        let certificate = reader.tlv_bytes()?;
+        let mut has_rejections = false;
         if !reader.is_finished() {
             let mut settings = SliceReader::new(reader.decode::<AnyRef<'_>>()?.value())?;
             while !settings.is_finished() {

@@ -133,7 +133,9 @@ impl ChildRange {
 
     /// Returns the range of up to `limit` children that follow `bound` in the given order.
     pub fn new(bound: &str, limit: u16, is_descending: bool) -> ChildRange {
-        let (tag, bound, limit) = (ChildRange::TAG, bound.to_owned(), limit.into());
+        let tag = ChildRange::TAG;
+        let bound = bound.to_owned();
+        let limit = limit.into();
         ChildRange { tag, bound, limit, is_descending }
     }
 

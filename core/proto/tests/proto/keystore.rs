@@ -28,7 +28,9 @@ fn all_formats_yield_the_same_key_and_chain() {
             assert_eq!(StoreKind::of(&bytes(&name)), kind(&name));
             identity(kind(&name), &bytes(&name), PASSWORD).unwrap()
         };
-        let (p12, jks, pem) = (load("p12"), load("jks"), load("pem"));
+        let p12 = load("p12");
+        let jks = load("jks");
+        let pem = load("pem");
         assert_eq!(p12.chain.len(), 2, "expected the leaf and CA certificates");
         assert_eq!(p12, jks);
         assert_eq!(p12.chain, pem.chain);

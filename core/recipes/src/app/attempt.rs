@@ -104,7 +104,8 @@ impl<S> Clone for Attempt<S> {
 
 impl<S> std::fmt::Debug for Attempt<S> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (job, number) = (self.job_id(), self.number());
+        let job = self.job_id();
+        let number = self.number();
         f.debug_struct("Attempt").field("job", job).field("number", &number).finish_non_exhaustive()
     }
 }
@@ -146,7 +147,8 @@ impl AttemptError {
     }
 
     pub(super) fn failed(failure: Failure, delay: Option<Duration>) -> AttemptError {
-        let (trace, error_type) = (String::new(), Some(String::new()));
+        let trace = String::new();
+        let error_type = Some(String::new());
         AttemptError(HandlerOutcome::Failed { failure, trace, error_type, delay })
     }
 }

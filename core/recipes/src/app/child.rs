@@ -131,7 +131,8 @@ pub(super) async fn work(
         ..app.0.definition.clone()
     };
 
-    let (attempts, is_stopping) = (Attempts::default(), Arc::<AtomicBool>::default());
+    let attempts = Attempts::default();
+    let is_stopping = Arc::<AtomicBool>::default();
     let (starts, waiting) = mpsc::unbounded_channel();
     let reader = Reader { channel, attempts: attempts.clone(), starts };
     let runner = Runner {
@@ -141,7 +142,8 @@ pub(super) async fn work(
         attempts: attempts.clone(),
         is_stopping: is_stopping.clone(),
     };
-    let (runner, (sender, mut ended)) = (tokio::spawn(runner.run(waiting)), oneshot::channel());
+    let runner = tokio::spawn(runner.run(waiting));
+    let (sender, mut ended) = oneshot::channel();
     let read = move || {
         reader.channel.send(&ChildMessage::Ready(Box::new(definition)));
         drop(sender.send(reader.read()));
@@ -184,7 +186,8 @@ impl Reader {
                     details,
                     ..
                 }) => {
-                    let (name, payload) = (name.into_owned(), payload.into_owned().into());
+                    let name = name.into_owned();
+                    let payload = payload.into_owned().into();
                     let start = Start {
                         run,
                         assignment: Assignment { task: id, payload, attempt, token, name },
@@ -225,7 +228,9 @@ impl Runner {
     /// Starts the handler of a run. The future completes once the run has been answered.
     fn start(&self, start: Start) -> impl Future<Output = ()> + use<> {
         let Start { run, assignment, details, deadline, cancellation, .. } = start;
-        let (channel, attempts, app) = (self.channel, self.attempts.clone(), self.app.clone());
+        let channel = self.channel;
+        let attempts = self.attempts.clone();
+        let app = self.app.clone();
         let is_expired = move || deadline.is_some_and(|deadline| monotonic_time() >= deadline);
         if self.is_stopping.load(Ordering::SeqCst) {
             cancellation.set();

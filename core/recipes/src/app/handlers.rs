@@ -85,9 +85,11 @@ impl<S: Send + Sync + 'static> Handlers<S> {
         F: Future<Output = Result<T, AttemptError>> + Send,
         T: Into<Output<R>>,
     {
-        let (state, handler) = (self.state.clone(), Arc::new(handler));
+        let state = self.state.clone();
+        let handler = Arc::new(handler);
         let function = move |run: Arc<Run>, _: &ThreadPool| {
-            let (attempt, handler) = (Attempt { run, state: state.clone() }, handler.clone());
+            let attempt = Attempt { run, state: state.clone() };
+            let handler = handler.clone();
             let running = spawn(async move {
                 let run = attempt.run.clone();
                 let arguments = run.begin(P::from_array)?;
@@ -127,9 +129,11 @@ impl<S: Send + Sync + 'static> Handlers<S> {
         name: String,
         handler: impl Fn(Attempt<S>, Vec<Value>) -> Returned + Send + Sync + 'static,
     ) -> Handlers<S> {
-        let (state, handler) = (self.state.clone(), Arc::new(handler));
+        let state = self.state.clone();
+        let handler = Arc::new(handler);
         let function = move |run: Arc<Run>, threads: &ThreadPool| {
-            let (attempt, handler) = (Attempt { run, state: state.clone() }, handler.clone());
+            let attempt = Attempt { run, state: state.clone() };
+            let handler = handler.clone();
             let running = threads.spawn(move || {
                 let arguments = attempt.run.begin(Ok)?;
                 handler(attempt, arguments)
@@ -189,7 +193,8 @@ impl HandlerTable {
 
     /// Starts the handler of `run`. The future completes when the handler has ended.
     pub(super) fn start(&self, run: Run) -> BoxFuture<'static, HandlerOutcome> {
-        let (run, running) = (Arc::new(run), self.running.subscribe());
+        let run = Arc::new(run);
+        let running = self.running.subscribe();
         let function = self.by_name.get(&run.assignment.name);
         let started = function.map(|function| function(run.clone(), &self.threads));
         async move {

@@ -193,7 +193,8 @@ fn info<'a>(app: &'a App, id: &'a TaskId) -> BoxFuture<'a, Result<Option<JobInfo
         let reader = StateReader::new(&client, &layout);
         let Some(found) = reader.find(id).await? else { return Ok(None) };
         let (standing, wait) = reader.explain(&found).await?;
-        let (state, attempts) = (standing.state(), standing.attempts(&found));
+        let state = standing.state();
+        let attempts = standing.attempts(&found);
         let report = if state == JobState::Running { queue.last_progress(id).await? } else { None };
         let last = found.head.history.last.as_ref();
         Ok(Some(JobInfo {

@@ -84,7 +84,8 @@ async fn serve(
     functions: HandlerTable,
     mut stop: BoxStream<'_, ()>,
 ) -> Result<(), Error> {
-    let (host, attempts) = (worker.worker().host().clone(), Attempts::default());
+    let host = worker.worker().host().clone();
+    let attempts = Attempts::default();
     let runner = Arc::new(Runner { app: app.clone(), host, functions, attempts });
     let remaining = CancelOnDrop(&runner.attempts);
     let drain = async {
@@ -111,9 +112,10 @@ impl Runner {
         while let Some(event) = self.host.next_offer().await {
             match event {
                 WorkerEvent::Assigned(offer) => {
-                    let (runner, key) = (self.clone(), offer.token.cast_unsigned());
-                    let (started, cancellation) =
-                        (self.host.begin(&offer), self.attempts.insert(key));
+                    let runner = self.clone();
+                    let key = offer.token.cast_unsigned();
+                    let started = self.host.begin(&offer);
+                    let cancellation = self.attempts.insert(key);
                     tokio::spawn(async move {
                         if started.await.is_ok() {
                             runner.run(&offer, cancellation).await;

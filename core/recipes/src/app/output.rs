@@ -46,7 +46,8 @@ impl<T> Output<T> {
 
     /// Creates an array. An error names the invalid element by `noun` and its position.
     pub(super) fn array<E>(elements: impl IntoIterator<Item = Output<E>>, noun: &str) -> Output<T> {
-        let (mut texts, mut all) = (Vec::new(), Vec::new());
+        let mut texts = Vec::new();
+        let mut all = Vec::new();
         for (index, element) in elements.into_iter().enumerate() {
             let Encoded { json, inputs } = match element.encoded {
                 Ok(encoded) => encoded,

@@ -336,8 +336,11 @@ impl SupervisorMessage<'_> {
         let Assignment { task, payload, attempt, token, name } = task;
         // A payload that is not UTF-8 is not JSON. The child rejects the replacement as such.
         let payload = std::str::from_utf8(payload).unwrap_or("\u{fffd}");
-        let (id, attempt, token) = (task.clone(), *attempt, *token);
-        let (name, payload) = (name.into(), payload.into());
+        let id = task.clone();
+        let attempt = *attempt;
+        let token = *token;
+        let name = name.into();
+        let payload = payload.into();
         let [time_limit_ms, heartbeat_ms] =
             [terms.time_limit, terms.heartbeat].map(|limit| limit.map(millis));
         SupervisorMessage::Start {

@@ -129,7 +129,9 @@ impl Registry {
             true => (self.defaults.without(["on_failure"]), None),
             false => (self.defaults.clone(), self.default_handler.clone()),
         };
-        let (app, dialect, options) = (Arc::downgrade(self), self.dialect, Ok(TaskOptions::new()));
+        let app = Arc::downgrade(self);
+        let dialect = self.dialect;
+        let options = Ok(TaskOptions::new());
         Definition { app, dialect, name, aliases, given, options, handler, has_own_key: false }
     }
 
@@ -145,7 +147,9 @@ impl Definition {
         let handler = if overrides.mentions("on_failure") { handler } else { self.handler.clone() };
         let given = self.given.clone().with(overrides);
         given.check_early(self.dialect)?;
-        let (app, name, aliases) = (self.app.clone(), self.name.clone(), self.aliases.clone());
+        let app = self.app.clone();
+        let name = self.name.clone();
+        let aliases = self.aliases.clone();
         Ok(Definition {
             app,
             name,

@@ -79,7 +79,8 @@ impl ThreadPool {
             return;
         }
         // The destructor of a thread-local value may need the runtime, so this one must not block.
-        let (shared, (sender, joined)) = (self.0.clone(), oneshot::channel());
+        let shared = self.0.clone();
+        let (sender, joined) = oneshot::channel();
         let join = move || {
             shared.join();
             let _ = sender.send(());
@@ -114,7 +115,8 @@ impl Shared {
             drop(state);
             return self.woken.notify_one();
         }
-        let (shared, runtime) = (self.clone(), Handle::current());
+        let shared = self.clone();
+        let runtime = Handle::current();
         let builder = thread::Builder::new()
             .name("pinfold-handler".to_owned())
             .stack_size(pinfold_system::default_stack_size().max(MIN_STACK_BYTES));
@@ -126,7 +128,8 @@ impl Shared {
             }
             // The calls do not wait for the other threads, whose handlers may never return.
             Err(error) => {
-                let (_refused, threads) = (take(&mut state.calls), state.threads.len());
+                let _refused = take(&mut state.calls);
+                let threads = state.threads.len();
                 let is_known = replace(&mut state.was_refused, true);
                 drop(state);
                 if !is_known {
@@ -184,7 +187,8 @@ mod tests {
 
     #[tokio::test]
     async fn calls_that_block_run_at_the_same_time_and_panics_are_returned() {
-        let (pool, barrier) = (ThreadPool::default(), Arc::new(Barrier::new(20)));
+        let pool = ThreadPool::default();
+        let barrier = Arc::new(Barrier::new(20));
         let panicked = pool.spawn(|| std::panic::resume_unwind(Box::new(())));
         let calls = std::iter::repeat_n(barrier, 20).map(|it| pool.spawn(move || it.wait()));
         assert!(try_join_all(calls).await.unwrap().iter().all(Result::is_ok));

@@ -47,7 +47,8 @@ pub(crate) async fn read_all<T: ReplySize, F: Future<Output = Result<T, Error>>>
     paths: Vec<String>,
     read: impl Fn(String) -> F,
 ) -> Result<Vec<T>, Error> {
-    let (mut results, mut reads) = (Vec::with_capacity(paths.len()), Reads::new(client));
+    let mut results = Vec::with_capacity(paths.len());
+    let mut reads = Reads::new(client);
     let mut paths = paths.into_iter();
     loop {
         while reads.has_room()
@@ -100,7 +101,8 @@ pub(crate) fn split_into_batches(
     ops: impl IntoIterator<Item = MultiOp>,
     max_len: usize,
 ) -> Vec<Vec<MultiOp>> {
-    let (mut batches, mut bytes) = (Vec::<Vec<MultiOp>>::new(), 0);
+    let mut batches = Vec::<Vec<MultiOp>>::new();
+    let mut bytes = 0;
     for op in ops {
         let size = client.multi_op_size(&op);
         bytes += size;

@@ -44,7 +44,8 @@ impl<T> EventQueue<T> {
     }
 
     pub(crate) fn push(&self, item: T) {
-        let (mut state, mut is_first_eviction) = (self.state(), false);
+        let mut state = self.state();
+        let mut is_first_eviction = false;
         if state.queue.len() >= LIMIT
             && let Some(oldest) = state.queue.iter().position(|item| !(self.is_pinned)(item))
         {

@@ -95,7 +95,8 @@ impl MarkerNode {
         let first = *done;
         let multi = |(index, ops): (usize, &Vec<MultiOp>)| {
             let version = version_after(base_version, first + index);
-            let (path, data) = (self.znode.path().to_owned(), Some(Bytes::new()));
+            let path = self.znode.path().to_owned();
+            let data = Some(Bytes::new());
             let bump_marker = MultiOp::SetData { path, data, version };
             self.client.multi(std::iter::once(bump_marker).chain(ops.iter().cloned()).collect())
         };
@@ -114,8 +115,8 @@ impl MarkerNode {
     /// Syncs with the leader and returns the marker's version, or `None` if the marker was deleted.
     async fn read_version(&self) -> Result<Option<i32>, Error> {
         let stat = retry_on_disconnect(&self.client, || async {
-            let (synced, stat) =
-                (self.client.sync(self.znode.path()), self.client.exists(self.znode.path()));
+            let synced = self.client.sync(self.znode.path());
+            let stat = self.client.exists(self.znode.path());
             synced.await?;
             stat.await
         });
@@ -207,7 +208,8 @@ impl ExactlyOnceWriter {
         let current = self.client.living();
         if current != self.client {
             // The old marker was deleted when its session ended.
-            (self.client, self.marker) = (current, None);
+            self.client = current;
+            self.marker = None;
         }
         match &mut self.marker {
             Some(marker) => Ok(marker),

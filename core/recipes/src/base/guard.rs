@@ -36,7 +36,8 @@ impl Guard {
     pub(crate) fn start_all(client: &Client, paths: Vec<String>, czxid: i64) -> Guard {
         let (sender, lost) = watch::channel(None);
         let sender = Arc::new(sender);
-        let (lost_tx, mut marked) = (Arc::downgrade(&sender), lost.clone());
+        let lost_tx = Arc::downgrade(&sender);
+        let mut marked = lost.clone();
         let task_client = client.clone();
         let task = tokio::spawn(async move {
             let removals = paths.iter().map(|path| wait_for_removal(&task_client, path, czxid));

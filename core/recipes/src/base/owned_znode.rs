@@ -27,7 +27,8 @@ impl OwnedZnode {
 
     /// Creates an empty znode under `parent`, along with any missing ancestors.
     pub(crate) async fn create(client: &Client, parent: &str) -> Result<OwnedZnode, Error> {
-        let (znode, data) = (OwnedZnode::reserve(client, parent), Bytes::new());
+        let znode = OwnedZnode::reserve(client, parent);
+        let data = Bytes::new();
         let create = || async {
             create_with_parents(client, &znode.path, &data, CreateMode::Ephemeral).await.map(drop)
         };
@@ -52,7 +53,8 @@ impl Drop for OwnedZnode {
         if self.path.is_empty() || has_ended(self.client.state()) {
             return;
         }
-        let (client, path) = (self.client.clone(), std::mem::take(&mut self.path));
+        let client = self.client.clone();
+        let path = std::mem::take(&mut self.path);
         self.runtime.spawn(async move {
             // If the delete fails, the server removes the znode when the session ends.
             let _ = retry_on_disconnect(&client, || client.delete(&path, -1)).await;

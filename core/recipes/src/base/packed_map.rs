@@ -198,7 +198,9 @@ mod tests {
 
     #[test]
     fn behaves_like_a_btree_map() {
-        let (mut map, mut model, mut seed) = (PackedMap::default(), BTreeMap::new(), 7_u64);
+        let mut map = PackedMap::default();
+        let mut model = BTreeMap::new();
+        let mut seed = 7_u64;
         for step in 0..40_000 {
             seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let key = (seed >> 33) % 3_000;

@@ -55,7 +55,8 @@ impl Registration {
     ) -> Result<Registration, Error> {
         let data = encode(&TaggedHead { head, by: unique_id(client) }, body);
         let (reply, reply_rx) = oneshot::channel();
-        let (client, path) = (client.clone(), path.to_owned());
+        let client = client.clone();
+        let path = path.to_owned();
         tokio::spawn(create_znode(client, path, data, reply));
         reply_rx.await.unwrap_or_else(|_| Err(invalid_argument("the runtime is shutting down")))
     }
@@ -103,7 +104,9 @@ impl Registration {
     /// Returns an error if the server rejects the delete. The end of the session is not an error,
     /// because it also releases the name.
     pub(crate) async fn remove(&mut self) -> Result<(), Error> {
-        let (client, path, czxid) = (&self.client, &self.path, self.czxid);
+        let client = &self.client;
+        let path = &self.path;
+        let czxid = self.czxid;
         match retry_on_disconnect(client, || delete_if_czxid(client, path, czxid)).await {
             Err(error) if classify(&error) != ErrorClass::Session => return Err(error),
             _ => self.removed = true,
@@ -117,7 +120,9 @@ impl Drop for Registration {
         if self.removed || has_ended(self.client.state()) {
             return;
         }
-        let (client, path, czxid) = (self.client.clone(), self.path.clone(), self.czxid);
+        let client = self.client.clone();
+        let path = self.path.clone();
+        let czxid = self.czxid;
         let companion = self.companion.take();
         self.runtime.spawn(async move {
             let removed = async {
@@ -144,7 +149,8 @@ type ReplySender = oneshot::Sender<Result<Registration, Error>>;
 /// Creates the znode and sends the result to `reply`. Gives up if the receiver is dropped.
 async fn create_znode(client: Client, path: String, data: Bytes, mut reply: ReplySender) {
     let create = || async {
-        let (mode, acl) = (CreateMode::Ephemeral, Acl::client_default());
+        let mode = CreateMode::Ephemeral;
+        let acl = Acl::client_default();
         client.create(&path, data.clone(), mode, &acl).await.map(|created| created.stat.czxid)
     };
     let find = || async {
@@ -178,7 +184,8 @@ async fn create_znode(client: Client, path: String, data: Bytes, mut reply: Repl
     };
     let runtime = Handle::current();
     let result = created.map(|czxid| {
-        let (client, path) = (client.clone(), path.clone());
+        let client = client.clone();
+        let path = path.clone();
         Registration { client, path, czxid, companion: None, removed: false, runtime }
     });
     // If the receiver is gone, the `Registration` is dropped, either here or together with the

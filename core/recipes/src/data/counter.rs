@@ -117,7 +117,8 @@ impl Counter {
     ) -> Result<Option<i64>, Error> {
         let mut writer = self.writer.lock().await;
         let mut hold: Option<Hold> = None;
-        let (mut conflicts, line) = (0, format!("{}/line", self.path));
+        let mut conflicts = 0;
+        let line = format!("{}/line", self.path);
         let updated = loop {
             writer.ensure_marker().await?;
             let client = self.client.living();
@@ -152,7 +153,8 @@ impl Counter {
         number: i64,
         version: i32,
     ) -> Result<Attempt, Error> {
-        let (path, data) = (self.path.clone(), Some(Bytes::from(number.to_string())));
+        let path = self.path.clone();
+        let data = Some(Bytes::from(number.to_string()));
         let ops = [vec![MultiOp::SetData { path, data, version }]];
         match writer.commit(&ops).await {
             Ok(()) => Ok(Attempt::Applied),

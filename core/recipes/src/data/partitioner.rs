@@ -185,7 +185,8 @@ impl Partitioner {
         // Load the full member list first. With a partial list, this member could try to claim
         // every item.
         while members.next().await.is_some_and(|event| event != GroupEvent::Initialized) {}
-        let (events, owned) = (Arc::new(EventQueue::new()), Arc::new(OwnedItems::default()));
+        let events = Arc::new(EventQueue::new());
+        let owned = Arc::new(OwnedItems::default());
         let (released, inbox) = mpsc::unbounded_channel();
         let (stop, stopped) = watch::channel(false);
         let partition_loop = PartitionLoop {
@@ -385,7 +386,8 @@ impl PartitionLoop {
     async fn rejoin(&mut self, previous: Membership, lost: Error) -> Result<Membership, Error> {
         // Otherwise the guard could delete the member's znode, which would look like a removal.
         previous.stop_guard();
-        let (mut backoff, mut previous) = (Backoff::new(), Some(previous));
+        let mut backoff = Backoff::new();
+        let mut previous = Some(previous);
         loop {
             let joined = async {
                 wait_for_connection(&self.client).await?;
@@ -451,8 +453,10 @@ impl PartitionLoop {
         }
         let (cancel, cancelled) = oneshot::channel::<()>();
         self.pending_claims.insert(item.clone(), cancel);
-        let (client, slots) = (self.client.clone(), Arc::clone(&self.claim_slots));
-        let (path, owner) = (format!("{}/{item}", self.claims), format!("{}\n", self.id));
+        let client = self.client.clone();
+        let slots = Arc::clone(&self.claim_slots);
+        let path = format!("{}/{item}", self.claims);
+        let owner = format!("{}\n", self.id);
         let member_path = member_path.to_owned();
         self.claiming.push(Box::pin(async move {
             let claiming = claim(&client, &slots, &path, &member_path, &owner);
@@ -468,7 +472,8 @@ impl PartitionLoop {
         if self.pending_claims.remove(&item).is_none() {
             return;
         }
-        let (token, lost) = (hold.token(), hold.lost_owned());
+        let token = hold.token();
+        let lost = hold.lost_owned();
         let lost_item = item.clone();
         self.losses.push(Box::pin(async move { (lost_item, token, lost.await) }));
         let entry = OwnedItem { hold: Arc::new(hold), revoked: false };

@@ -159,7 +159,8 @@ impl PersistentNode {
             update: None,
         };
         let task = Some(tokio::spawn(node_loop.run(stopped)));
-        let (path, max_payload) = (path.to_owned(), max_payload(client));
+        let path = path.to_owned();
+        let max_payload = max_payload(client);
         Ok(PersistentNode { path, mode, max_payload, events, current, updates, stop, task })
     }
 
@@ -288,7 +289,8 @@ impl NodeLoop {
             let kept = NodeEvent::Kept { path: node.path.clone(), token: node.czxid };
             self.current.send_replace(Some((node.clone(), self.client.clone())));
             self.events.push(kept);
-            let (client, mode) = (self.client.clone(), self.mode);
+            let client = self.client.clone();
+            let mode = self.mode;
             let reason = tokio::select! {
                 () = wait_for_removal(&client, &node.path, node.czxid) => removal_reason(&node),
                 reason = wait_for_session_loss(&client, mode) => reason,
@@ -307,7 +309,8 @@ impl NodeLoop {
 
     /// Creates the znode, or finds it if an earlier create succeeded.
     async fn create_or_adopt(&mut self) -> Result<NodeId, Error> {
-        let (mut reported_czxid, mut backoff) = (None, Backoff::new());
+        let mut reported_czxid = None;
+        let mut backoff = Backoff::new();
         loop {
             // Set `may_exist` before sending the create request. The server can apply the request
             // even if this future is dropped.
@@ -330,7 +333,8 @@ impl NodeLoop {
     }
 
     async fn create(&self, may_exist: &mut bool) -> Result<NodeId, Error> {
-        let (client, mode) = (&self.client, self.create_mode());
+        let client = &self.client;
+        let mode = self.create_mode();
         let create = || async {
             let created = create_with_parents(client, &self.target_path, &self.data, mode).await?;
             Ok(NodeId { path: created.path, czxid: created.stat.czxid })
@@ -378,14 +382,16 @@ impl NodeLoop {
 
     /// Returns the znode that this node created in the current session, if it still exists.
     async fn find(&self) -> Result<Option<NodeId>, Error> {
-        let (client, target_path) = (&self.client, &self.target_path);
+        let client = &self.client;
+        let target_path = &self.target_path;
         let path = match self.mode {
             NodeMode::Ephemeral | NodeMode::Persistent => Some(target_path.clone()),
             NodeMode::EphemeralSequential => {
                 let parent = parent(target_path);
                 let prefix = target_path[parent.len()..].trim_start_matches('/');
                 let listed = retry_on_disconnect(client, || async {
-                    let (synced, names) = (client.sync(parent), client.get_children(parent));
+                    let synced = client.sync(parent);
+                    let names = client.get_children(parent);
                     synced.await?;
                     names.await
                 });
@@ -400,7 +406,8 @@ impl NodeLoop {
         };
         let Some(path) = path else { return Ok(None) };
         let found = retry_on_disconnect(client, || async {
-            let (synced, stat) = (client.sync(&path), client.exists(&path));
+            let synced = client.sync(&path);
+            let stat = client.exists(&path);
             synced.await?;
             stat.await
         });
@@ -462,7 +469,8 @@ impl NodeLoop {
         }
         let outcome = match self.find().await {
             Ok(Some(node)) => {
-                let (client, node) = (&self.client, &node);
+                let client = &self.client;
+                let node = &node;
                 retry_on_disconnect(client, || delete_if_czxid(client, &node.path, node.czxid))
                     .await
             }

@@ -50,7 +50,9 @@ async fn advance(client: &Client, counters: &[(String, u32)]) -> Result<(), Erro
     let paths = counters.iter().map(|(path, _)| path.clone()).collect();
     let stats = read_each(client, paths, Client::exists).await?;
     let max_bytes = MULTI_BYTES.min(client.options().max_request / 2);
-    let (mut ops, mut bytes, mut in_flight) = (Vec::new(), 0, VecDeque::new());
+    let mut ops = Vec::new();
+    let mut bytes = 0;
+    let mut in_flight = VecDeque::new();
     let acl = Acl::client_default();
     for ((path, next), stat) in counters.iter().zip(stats) {
         let child = format!("{}/{TEMPORARY_CHILD}", path.trim_end_matches('/'));

@@ -49,7 +49,8 @@ pub async fn delete_tree(client: &Client, path: &str) -> Result<(), Error> {
 }
 
 async fn delete_subtree(multis: &mut Multis, path: &str) -> Result<(), Error> {
-    let (client, mut backoff) = (&multis.client.clone(), Backoff::new());
+    let client = &multis.client.clone();
+    let mut backoff = Backoff::new();
     loop {
         let paths = subtree(client, path).await?;
         let deletes = paths.into_iter().rev().map(|path| MultiOp::delete(path, -1)).collect();
@@ -95,7 +96,8 @@ async fn copy_subtree(multis: &mut Multis, from: &str, to: &str) -> Result<(), E
     if parent(to) != "/" {
         retry_on_disconnect(client, || create_path(client, parent(to))).await?;
     }
-    let (mut creates, mut counters) = (Vec::new(), Vec::new());
+    let mut creates = Vec::new();
+    let mut counters = Vec::new();
     for Node { path, data, acl, sequence } in nodes.into_iter().flatten() {
         let path = format!("{to}{}", &path[from.trim_end_matches('/').len()..]);
         if sequence > 0 {
@@ -179,7 +181,8 @@ impl ReplySize for Node {
 /// Reads the data and ACL of a znode. Returns `None` if the znode is missing or ephemeral.
 async fn read(client: &Client, path: String) -> Result<Option<Node>, Error> {
     let read_data_and_acl = || async {
-        let (data, acl) = (client.get_nullable(&path), client.get_acl(&path));
+        let data = client.get_nullable(&path);
+        let acl = client.get_acl(&path);
         Ok((data.await?, acl.await?))
     };
     let found = none_if_missing(retry_on_disconnect(client, read_data_and_acl).await)?;
@@ -200,7 +203,8 @@ async fn list(
 
 /// Returns the paths of `root` and all of its descendants, parents first.
 async fn subtree(client: &Client, root: &str) -> Result<Vec<String>, Error> {
-    let (mut found, mut level) = (Vec::new(), vec![root.to_owned()]);
+    let mut found = Vec::new();
+    let mut level = vec![root.to_owned()];
     while !level.is_empty() {
         let lists = read_all(client, std::mem::take(&mut level), |path| list(client, path)).await?;
         for (path, (names, _)) in lists.into_iter().flatten() {

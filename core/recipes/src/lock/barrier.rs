@@ -96,7 +96,8 @@ impl Barrier {
     /// # Errors
     /// Returns the same errors as [`Barrier::set`].
     pub async fn wait(&self) -> Result<(), Error> {
-        let (mut barrier_czxid, client) = (None, self.client.living());
+        let mut barrier_czxid = None;
+        let client = self.client.living();
         loop {
             // Sync first, because our server may be lagging. The sync ensures that we see any
             // barrier that was set before this call. We read with `get`, because `exists` would
@@ -151,7 +152,8 @@ impl DoubleBarrier {
         if self.members == 0 {
             return Err(invalid_argument("a double barrier needs at least one member"));
         }
-        let (client, path) = (&self.client.living(), &self.path);
+        let client = &self.client.living();
+        let path = &self.path;
         let contender = Contender::enter(
             client.clone(),
             Parent::new(path, false),

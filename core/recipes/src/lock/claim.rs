@@ -104,7 +104,9 @@ impl EphemeralClaim {
     }
 
     fn ops(&self, required: &str) -> Vec<MultiOp> {
-        let (path, data, version) = (self.path.clone(), self.data.clone(), self.version);
+        let path = self.path.clone();
+        let data = self.data.clone();
+        let version = self.version;
         let required = MultiOp::Check { path: required.to_owned(), version: -1 };
         let create = create_at_version_ops(
             path,
@@ -150,7 +152,8 @@ impl EphemeralClaim {
     /// Returns the stat of the znode if it exists and was created by this attempt.
     async fn find(&self) -> Result<Option<Stat>, Error> {
         let found = retry_on_disconnect(&self.client, || async {
-            let (synced, read) = (self.client.sync(&self.path), self.client.get(&self.path));
+            let synced = self.client.sync(&self.path);
+            let read = self.client.get(&self.path);
             synced.await?;
             read.await
         });

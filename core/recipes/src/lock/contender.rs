@@ -158,7 +158,8 @@ impl Contender {
     /// Creates the znode and returns its path and stat. If the reply is lost, finds the znode
     /// instead and returns no stat.
     async fn create(&mut self, data: Bytes) -> Result<(String, Option<Stat>), Error> {
-        let (client, parent) = (&self.client, &self.parent.path);
+        let client = &self.client;
+        let parent = &self.parent.path;
         let template = format!("{parent}/{}", self.name_prefix);
         let create = || async {
             // Pipeline the listing after the create, so that both take a single round trip.
@@ -205,12 +206,14 @@ impl Contender {
     /// An attempt can have several znodes. This happens if we retry a create that seemed lost, and
     /// the original request reaches the server afterwards.
     async fn find(&self) -> Result<Vec<String>, Error> {
-        let (client, parent) = (&self.client, &self.parent.path);
+        let client = &self.client;
+        let parent = &self.parent.path;
         if is_planted(client, Failpoint::AssumeAbsent) {
             return Ok(Vec::new());
         }
         let names = retry_on_disconnect(client, || async {
-            let (synced, names) = (client.sync(parent), client.get_children(parent));
+            let synced = client.sync(parent);
+            let names = client.get_children(parent);
             synced.await?;
             names.await
         });

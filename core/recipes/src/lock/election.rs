@@ -161,7 +161,8 @@ impl LeaderElection {
         let queue = self.queue.on_current_session();
         let LockQueue { client, mut naming, path: parent, .. } = waiting_queue(&queue);
         naming.priority = Some(priority);
-        let (mode, waiter_data) = (Mode::Exclusive, data.clone());
+        let mode = Mode::Exclusive;
+        let waiter_data = data.clone();
         let entered = Contender::enter(
             client.clone(),
             Parent::new(&parent, queue.removes_when_empty),

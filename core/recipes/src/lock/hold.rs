@@ -79,7 +79,8 @@ impl HoldStatus {
 
 impl Hold {
     fn new(kind: Kind, client: Client, path: String, token: i64, guard: Guard) -> Hold {
-        let (is_dismissed, finishing_since) = (watch::Sender::new(false), OnceLock::new());
+        let is_dismissed = watch::Sender::new(false);
+        let finishing_since = OnceLock::new();
         Hold {
             kind,
             client,
@@ -102,7 +103,9 @@ impl Hold {
 
     pub(crate) fn from_claim(mut claim: EphemeralClaim) -> Hold {
         claim.bound_writes = Some(bind_writes(&claim.client));
-        let (client, path, token) = (claim.client.clone(), claim.path.clone(), claim.token());
+        let client = claim.client.clone();
+        let path = claim.path.clone();
+        let token = claim.token();
         let guard = Guard::start_all(&client, vec![claim.fence.clone(), path.clone()], token);
         Hold::new(Kind::Ephemeral(claim), client, path, token, guard)
     }

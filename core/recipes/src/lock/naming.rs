@@ -33,7 +33,8 @@ pub(crate) struct Naming {
 }
 
 const fn exclusive_only(prefix: &'static str, exclusive: &'static str) -> Naming {
-    let (other_exclusive, shared) = (None, None);
+    let other_exclusive = None;
+    let shared = None;
     Naming { prefix, exclusive, other_exclusive, shared, is_hyphenated: false, priority: None }
 }
 
@@ -48,7 +49,8 @@ const fn curator(exclusive: &'static str) -> Naming {
 /// exclude each other. Note that Curator's own locks do not, because each kind ignores the other
 /// kind's tag.
 const fn curator_lock(exclusive: &'static str, other: &'static str) -> Naming {
-    let (other_exclusive, shared) = (Some(other), Some("-__READ__"));
+    let other_exclusive = Some(other);
+    let shared = Some("-__READ__");
     Naming { other_exclusive, shared, ..curator(exclusive) }
 }
 
@@ -124,7 +126,8 @@ impl Naming {
 
     fn parse<'a>(&self, name: &'a str) -> Option<Ranked<'a>> {
         let index = name.len().checked_sub(10)?;
-        let (name_prefix, sequence) = (name.get(..index)?, name.get(index..)?);
+        let name_prefix = name.get(..index)?;
+        let sequence = name.get(index..)?;
         let (name_prefix, priority) = match self.priority {
             Some(_) => {
                 let (name_prefix, priority) =

@@ -70,7 +70,8 @@ pub(crate) fn observe(mut queue: LockQueue) -> Observer {
     let error = Arc::new(OnceLock::new());
     let cause = error.clone();
     let task = tokio::spawn(async move {
-        let (mut backoff, mut last_sent) = (Backoff::new(), None);
+        let mut backoff = Backoff::new();
+        let mut last_sent = None;
         while let Err(error) = watch_leader(&queue, &sender, &mut last_sent).await {
             match backoff.retry_across_sessions(&mut queue.client, error).await {
                 Ok(true) => next_session.notify_one(),

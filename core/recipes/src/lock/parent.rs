@@ -36,7 +36,8 @@ impl Parent {
         template: &str,
         data: &Bytes,
     ) -> Result<Created, Error> {
-        let (mode, acl) = (CreateMode::EphemeralSequential, Acl::client_default());
+        let mode = CreateMode::EphemeralSequential;
+        let acl = Acl::client_default();
         for _ in 0..MAX_RECREATIONS {
             match client.create(template, data.clone(), mode, &acl).await {
                 Err(error) if error.is(NoNode) => self.create(client).await?,

@@ -73,7 +73,8 @@ impl LeaderElection {
         mut work: impl AsyncFnMut(&Leadership) -> Result<T, Error>,
     ) -> Result<Option<T>, Error> {
         let mut terms = terms(self, data.into(), OnExpiredClient::Fail);
-        let (mut stop, mut is_stopping) = (pin!(stop), false);
+        let mut stop = pin!(stop);
+        let mut is_stopping = false;
         let mut losses = Losses::default();
         while !is_stopping {
             let term = tokio::select! {
@@ -229,7 +230,8 @@ pub async fn wait_for_loss(hold: &Hold) -> String {
 
 /// Logs an error some time after `term` has ended. Drop the future when the work returns.
 pub fn log_overrun(term: &Hold) -> impl Future<Output = ()> + Send + use<> {
-    let (lost, path) = (term.lost_owned(), term.path().to_owned());
+    let lost = term.lost_owned();
+    let path = term.path().to_owned();
     async move {
         let reason = lost.await;
         sleep(STOP_GRACE_PERIOD).await;

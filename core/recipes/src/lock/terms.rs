@@ -108,7 +108,8 @@ impl Terms {
     /// Returns `CLOSED` if the client was closed, and `AUTH_FAILED` if authentication failed. Also
     /// fails if the server rejects a request.
     pub async fn next(&mut self) -> Result<Leadership, Error> {
-        let (mut states, policy) = (self.caller.states(), self.on_expired_client);
+        let mut states = self.caller.states();
+        let policy = self.on_expired_client;
         let expired = async { states.wait_for(|it| *it == SessionState::Expired).await.is_ok() };
         let path = self.election.queue.path.clone();
         let term = tokio::select! {

@@ -78,7 +78,8 @@ struct CachedListing {
 /// Parses the priority from an item's name. Returns `None` if `name` is not an item name.
 pub(crate) fn priority(name: &str) -> Option<u16> {
     let rest = name.strip_prefix("entry-")?;
-    let (digits, sequence) = (rest.get(..3)?, rest.get(3..)?.strip_prefix('-')?);
+    let digits = rest.get(..3)?;
+    let sequence = rest.get(3..)?.strip_prefix('-')?;
     let is_item = digits.bytes().all(|b| b.is_ascii_digit()) && !sequence.is_empty();
     if is_item { digits.parse().ok() } else { None }
 }
@@ -96,7 +97,8 @@ impl Items {
             &handles,
             target_parents,
         )));
-        let (listing, transits) = (Arc::default(), Transits::default());
+        let listing = Arc::default();
+        let transits = Transits::default();
         Items { client, parent, handles, claims, writer, listing, transits }
     }
 
@@ -123,7 +125,8 @@ impl Items {
         }
         data.iter().try_for_each(|data| check_payload(&self.client, "an item", data))?;
         let path = self.path(&format!("entry-{priority:03}-"));
-        let (mode, acl) = (CreateMode::PersistentSequential, Acl::client_default());
+        let mode = CreateMode::PersistentSequential;
+        let acl = Acl::client_default();
         let creates = data.into_iter().map(|data| MultiOp::create(&path, data, mode, &acl));
         let groups = split_into_batches(&self.client, creates, MAX_BATCH_LEN);
         let outcome = self.commit_all(&groups).await;
@@ -141,7 +144,9 @@ impl Items {
             )));
         }
         check_payload(&self.client, "an item", &item.data)?;
-        let (path, data, acl) = (item.path.clone(), Some(item.data.clone()), Acl::client_default());
+        let path = item.path.clone();
+        let data = Some(item.data.clone());
+        let acl = Acl::client_default();
         let create = MultiOp::Create { path, data, mode: CreateMode::Persistent, acl, ttl_ms: 0 };
         let outcome = self.commit_all(&[vec![create]]).await;
         self.invalidate_listing();

@@ -257,7 +257,8 @@ fn put_back(
 /// item back if the caller drops its future.
 async fn try_take(items: &Items) -> Result<Option<QueueItem>, Error> {
     let (sender, receiver) = oneshot::channel();
-    let (task_items, in_transit) = (items.clone(), items.transits.begin());
+    let task_items = items.clone();
+    let in_transit = items.transits.begin();
     tokio::spawn(async move {
         let _in_transit = in_transit;
         let mut sender = sender;
@@ -304,7 +305,9 @@ async fn take_first(items: &Items) -> Result<Option<TakenItem>, Error> {
 /// Deletes the item, which gives this consumer sole ownership of it. The delete runs to completion
 /// even if the future is dropped.
 async fn delete(items: &Items, item: &QueueItem, stat: &Stat) -> Result<TakenItem, Error> {
-    let (task_items, item, version) = (items.clone(), item.clone(), stat.version);
+    let task_items = items.clone();
+    let item = item.clone();
+    let version = stat.version;
     let in_transit = items.transits.begin();
     let deleted = tokio::spawn(async move {
         let delete = MultiOp::Delete { path: item.path.clone(), version };

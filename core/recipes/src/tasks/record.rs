@@ -632,8 +632,8 @@ pub(crate) fn truncate_trace(trace: &str) -> String {
         return trace.to_owned();
     }
     let half = (MAX_TRACE - 2 * TRUNCATION_MARKER.len()) / 2;
-    let (begin, end) =
-        (json_prefix_len(trace.chars(), half), json_prefix_len(trace.chars().rev(), half));
+    let begin = json_prefix_len(trace.chars(), half);
+    let end = json_prefix_len(trace.chars().rev(), half);
     [&trace[..begin], TRUNCATION_MARKER, &trace[trace.len() - end..]].concat()
 }
 
@@ -662,7 +662,9 @@ mod tests {
     #[test]
     fn record_body_round_trips_unchanged() {
         let mut head = TaskHead { attempt: 2, id: "a\nb".into(), ..TaskHead::default() };
-        (head.options.max, head.scheduling.turn, head.history.due) = (Some(3), 4, 5);
+        head.options.max = Some(3);
+        head.scheduling.turn = 4;
+        head.history.due = 5;
         for body in [&b""[..], b"\n", b"{}\n\0\xff"] {
             let (decoded, rest) = decode::<TaskHead>(&encode(&head, body)).expect("valid record");
             assert_eq!((decoded, rest.as_ref()), (head.clone(), body));

@@ -34,7 +34,8 @@ async fn entry_for(server: &Server, user: &str) -> Acl {
 }
 
 async fn use_synchronization_recipes(client: &Client) -> Handles {
-    let (data, own) = (Bytes::new, || client.clone());
+    let data = Bytes::new;
+    let own = || client.clone();
     let hold = Lock::new(own(), "/team/lock").acquire(data()).await.unwrap();
     let fenced =
         MultiOp::create("/team/fenced", "", CreateMode::Persistent, &Acl::client_default());
@@ -111,7 +112,8 @@ async fn use_task_recipes(submitter: &Client, master: &Client, worker: &Client) 
 }
 
 async fn assert_locked_out(outsider: &Client, path: &str) {
-    let (open, child) = (Acl::open_unsafe(), format!("{path}/child"));
+    let open = Acl::open_unsafe();
+    let child = format!("{path}/child");
     let attempts = [
         ("read", outsider.get(path).await.map(drop)),
         ("list", outsider.get_children(path).await.map(drop)),
@@ -180,7 +182,8 @@ async fn no_recipe_creates_a_znode_that_another_identity_can_access() {
 #[tokio::test]
 async fn clients_without_a_default_acl_give_every_znode_the_acl_of_the_queue() {
     let server = Server::start().unwrap();
-    let (mut team, mut clients) = (Vec::new(), Vec::new());
+    let mut team = Vec::new();
+    let mut clients = Vec::new();
     for user in ["app", "master", "worker"] {
         team.push(entry_for(&server, user).await);
         clients.push(connect(&server, user, Acl::open_unsafe()).await);
@@ -218,8 +221,10 @@ async fn first_worker_with_an_alias_keeps_the_queue_protected() {
 
 #[tokio::test]
 async fn client_that_cannot_inherit_the_acl_keeps_working_and_warns() {
-    let (server, mut warnings) = (Server::start().unwrap(), Warnings::collect());
-    let (owner, web) = (entry_for(&server, "owner").await, entry_for(&server, "web").await);
+    let server = Server::start().unwrap();
+    let mut warnings = Warnings::collect();
+    let owner = entry_for(&server, "owner").await;
+    let web = entry_for(&server, "web").await;
     let operator = connect(&server, "owner", Acl::creator_all()).await;
     let client = connect(&server, "web", Acl::open_unsafe()).await;
     for (perms, below, reason) in [
@@ -227,7 +232,8 @@ async fn client_that_cannot_inherit_the_acl_keeps_working_and_warns() {
         (Perms::ALL & !Perms::WRITE, "", "would not let the client use"),
         (Perms::ALL, "/jobs", "a new root"),
     ] {
-        let (path, acl) = (format!("/{perms}"), [owner.clone(), Acl { perms, ..web.clone() }]);
+        let path = format!("/{perms}");
+        let acl = [owner.clone(), Acl { perms, ..web.clone() }];
         operator.create(&path, "", CreateMode::Persistent, &acl).await.unwrap();
         let queue = TaskQueue::new(client.clone(), &format!("{path}{below}"));
         let keyed = SubmitOptions { key: Some("key".into()), ..SubmitOptions::default() };
@@ -255,7 +261,8 @@ async fn reads_create_no_queue() {
 
 #[tokio::test]
 async fn task_runs_once_its_acl_is_repaired() {
-    let (server, mut warnings) = (Server::start().unwrap(), Warnings::collect());
+    let server = Server::start().unwrap();
+    let mut warnings = Warnings::collect();
     let team = vec![entry_for(&server, "shop").await, entry_for(&server, "web").await];
     let shop = connect(&server, "shop", team.clone()).await;
     let web = connect(&server, "web", Acl::creator_all()).await;

@@ -27,7 +27,8 @@ struct Working {
 
 impl Working {
     fn start<S: Send + Sync + 'static>(app: &App, handlers: Handlers<S>, slots: u32) -> Working {
-        let (app, (stop, stopped)) = (app.clone(), oneshot::channel());
+        let app = app.clone();
+        let (stop, stopped) = oneshot::channel();
         let stopped = async { stopped.await.unwrap_or(()) };
         let task = tokio::spawn(async move { app.work_until(handlers, slots, stopped).await });
         Working { stop, task }
@@ -78,7 +79,8 @@ async fn handlers_receive_serde_types_state_and_details() {
     let (_fixture, app) = start();
     let handlers = Handlers::with_state("shop").blocking_task(LABEL, |attempt, (order, suffix)| {
         assert!(attempt.token() > 0 && attempt.number() == 1);
-        let (shop, request) = (attempt.state(), &attempt.details().metadata["request"]);
+        let shop = attempt.state();
+        let request = &attempt.details().metadata["request"];
         let item = format!("{shop} {request} {}{}", order.item, suffix.unwrap_or_default());
         Ok(Order { item, ..order })
     });
@@ -121,7 +123,8 @@ async fn binary_data_is_base64_and_can_be_submitted_by_reference() {
     const REVERSE: Task<(Binary,), Binary> = Task::new("reverse");
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    let (app, queue) = (app(&fixture, &root), TaskQueue::new(fixture.client().await, &root));
+    let app = app(&fixture, &root);
+    let queue = TaskQueue::new(fixture.client().await, &root);
     let reverse = async |_, (Binary(data),)| Ok(Binary(data.into_iter().rev().collect()));
     let _working = Working::start(&app, Handlers::new().task(REVERSE, reverse), 1);
     let job = app.submit(REVERSE, (&Binary(vec![0, 255]),)).await.unwrap();
@@ -158,7 +161,8 @@ async fn a_job_that_does_not_fit_fails_unless_another_worker_accepts_it() {
     const JOIN: Task<(String, String), String> = Task::new("add");
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    let (app, queue) = (app(&fixture, &root), TaskQueue::new(fixture.client().await, &root));
+    let app = app(&fixture, &root);
+    let queue = TaskQueue::new(fixture.client().await, &root);
     let _working = Working::start(&app, adder(), 1);
     for (payload, fragment) in [
         (r#"{"args": [1, "2"]}"#, "task add: argument 2: invalid type"),
@@ -278,7 +282,9 @@ async fn a_result_counts_unless_the_handler_has_seen_the_stop_or_its_job_was_can
     let mut start = async |is_aware| {
         (app.submit(WAIT, (is_aware,)).await.unwrap(), notified.recv().await.unwrap())
     };
-    let (aware, unaware, cancelled) = (start(true).await, start(false).await, start(false).await);
+    let aware = start(true).await;
+    let unaware = start(false).await;
+    let cancelled = start(false).await;
     drop(stop);
     while aware.0.info().await.unwrap().state == JobState::Running {
         advance_clock(Duration::from_secs(1)).await;
@@ -299,11 +305,13 @@ async fn a_result_counts_unless_the_handler_has_seen_the_stop_or_its_job_was_can
 #[tokio::test]
 async fn a_worker_cancels_its_handler_in_an_outage_and_continues_afterwards() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("app"), fixture.proxy());
+    let root = fixture.root("app");
+    let proxy = fixture.proxy();
     let mut options = Options::new(proxy.address());
     options.session_timeout = SESSION_TIMEOUT;
     let cut_off = App::builder(&root).client_options(options).build().unwrap();
-    let (runs, (notify, mut notified)) = (Arc::new(AtomicU32::new(0)), mpsc::unbounded_channel());
+    let runs = Arc::new(AtomicU32::new(0));
+    let (notify, mut notified) = mpsc::unbounded_channel();
     let handlers = Handlers::with_state(runs.clone()).blocking_task(RUN, move |attempt, ()| {
         if attempt.state().fetch_add(1, Ordering::SeqCst) == 0 {
             notify.send(false)?;

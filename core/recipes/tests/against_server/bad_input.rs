@@ -66,7 +66,8 @@ async fn queue_with_foreign_znodes(client: &Client, root: &str) -> TaskQueue {
 #[tokio::test]
 async fn masters_and_workers_ignore_foreign_znodes() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = queue_with_foreign_znodes(&client, &root).await;
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
@@ -91,7 +92,8 @@ async fn masters_and_workers_ignore_foreign_znodes() {
 #[tokio::test]
 async fn claims_ignore_foreign_znodes() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = queue_with_foreign_znodes(&client, &root).await;
     // Add a task that is not a valid record, and a task that cannot be deleted.
     create(&client, &format!("{root}/tasks/t-0000000003"), "what").await;
@@ -114,7 +116,8 @@ async fn claims_ignore_foreign_znodes() {
 #[tokio::test]
 async fn worker_dead_letters_a_malformed_assignment_and_continues() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let w = start_worker(&client, &root, "w", 4).await;
     create(&client, &format!("{root}/assign/w/t-0000000009"), "no record").await;
     let queue = TaskQueue::new(client.clone(), &root);
@@ -129,7 +132,8 @@ async fn worker_dead_letters_a_malformed_assignment_and_continues() {
 #[tokio::test]
 async fn forbidden_root_error_includes_the_path() {
     let fixture = Fixture::start();
-    let (root, owner) = (fixture.root("closed"), fixture.client().await);
+    let root = fixture.root("closed");
+    let owner = fixture.client().await;
     owner.add_auth("digest", "owner:secret").await.unwrap();
     let created = owner.create(&root, "", CreateMode::Persistent, &Acl::creator_all()).await;
     created.unwrap();
@@ -155,7 +159,8 @@ async fn forbidden_root_error_includes_the_path() {
 #[tokio::test]
 async fn task_can_be_failed_after_its_result_is_rejected() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
     let w = start_worker(&fixture.client().await, &root, "w", 1).await;
@@ -193,7 +198,8 @@ async fn task_can_be_failed_after_its_result_is_rejected() {
 #[tokio::test]
 async fn unreadable_task_does_not_block_other_tasks() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let first = queue.submit(body("secret"), without_backoff(1)).await.unwrap();
     set_permissions(&client, &format!("{root}/tasks/{first}"), ALL - READ).await;
@@ -235,7 +241,8 @@ async fn batch_error_identifies_the_oversized_payload() {
 #[tokio::test]
 async fn unreadable_znodes_are_skipped() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let first = queue.submit(body("first"), without_backoff(1)).await.unwrap();
     let owner = fixture.client().await;
@@ -250,7 +257,8 @@ async fn unreadable_znodes_are_skipped() {
         "dead/t-0000000080",
         "tasks/t-0000000081",
     ] {
-        let (path, acl) = (format!("{root}/{name}"), Acl::creator_all());
+        let path = format!("{root}/{name}");
+        let acl = Acl::creator_all();
         owner.create(&path, "", CreateMode::Persistent, &acl).await.unwrap();
     }
     let claim = queue.claim("c").await.unwrap();
@@ -297,7 +305,8 @@ async fn task_can_be_completed_when_the_znode_quota_is_full() {
 #[tokio::test]
 async fn claim_without_permission_returns_no_auth() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     queue.submit(body("p"), without_backoff(1)).await.unwrap();
     set_permissions(&client, &format!("{root}/tasks"), READ | ADMIN).await;
@@ -312,7 +321,8 @@ async fn claim_without_permission_returns_no_auth() {
 #[tokio::test]
 async fn immovable_tasks_do_not_block_other_tasks() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let needs = vec!["gpu".to_owned()];
     let late = SubmitOptions { schedule_to_start_ms: 1, needs, ..without_backoff(1) };
@@ -339,7 +349,8 @@ async fn immovable_tasks_do_not_block_other_tasks() {
 #[tokio::test]
 async fn master_loads_more_znodes_than_the_in_flight_limit() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     start_master(&client, &root, "first").await.stop().await.unwrap();
     create(&client, &format!("{root}/assign/gone"), "").await;
     let create = |path| MultiOp::Create {

@@ -38,10 +38,12 @@ async fn multis_are_split_by_their_encoded_size() {
 #[tokio::test]
 async fn listings_exceed_the_in_flight_limit() {
     let fixture = Fixture::start();
-    let (root, writer) = (fixture.root("many"), fixture.client().await);
+    let root = fixture.root("many");
+    let writer = fixture.client().await;
     ensure_path(&writer, &root).await.unwrap();
     for _ in 0..50 {
-        let (mode, acl) = (CreateMode::PersistentSequential, Acl::open_unsafe());
+        let mode = CreateMode::PersistentSequential;
+        let acl = Acl::open_unsafe();
         writer.create(&format!("{root}/a-write-"), "", mode, &acl).await.unwrap();
     }
     let options = Options { in_flight_limit: 8, ..Options::new(&fixture.hosts) };
@@ -60,7 +62,8 @@ async fn listings_exceed_the_in_flight_limit() {
 #[tokio::test]
 async fn master_scans_more_workers_than_its_in_flight_limit() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("crowd"), fixture.client().await);
+    let root = fixture.root("crowd");
+    let client = fixture.client().await;
     for number in 0..40 {
         spawn_echo_worker(start_worker(&client, &root, &format!("w{number}"), 1).await);
     }
@@ -109,7 +112,8 @@ async fn payload_limit_follows_max_request() {
     let server = Server::builder().property("jute.maxbuffer", "2097152").unwrap().start().unwrap();
     let options = Options { max_request: 2 << 20, ..Options::new(server.address()) };
     let client = Client::connect(options).await.unwrap();
-    let (queue, limit) = (TaskQueue::new(client.clone(), "/jobs"), max_payload(&client));
+    let queue = TaskQueue::new(client.clone(), "/jobs");
+    let limit = max_payload(&client);
     let submit = |size| queue.submit(vec![7; size].into(), SubmitOptions::default());
     assert_eq!(submit(limit + 1).await.unwrap_err().name(), "INVALID_ARGUMENT");
     submit(limit).await.unwrap();

@@ -145,7 +145,8 @@ pub(crate) struct ServedQueue {
 impl ServedQueue {
     /// Starts the master, and a worker that has these functions.
     pub(crate) async fn start(fixture: &Fixture, functions: &[&str]) -> ServedQueue {
-        let (client, root) = (fixture.client().await, fixture.root("served"));
+        let client = fixture.client().await;
+        let root = fixture.root("served");
         let master = start_master(&client, &root, "m").await;
         wait_until_elected(&master).await;
         let abilities = functions.iter().map(|name| format!("{name}()")).collect();

@@ -30,7 +30,8 @@ async fn expire_session(relay: &Relay, client: &Client) {
 #[tokio::test]
 async fn background_recipes_continue_in_a_new_session() {
     let fixture = Fixture::start();
-    let (root, other) = (fixture.root("outage"), fixture.client().await);
+    let root = fixture.root("outage");
+    let other = fixture.client().await;
     let (relay, client) = connect_via_proxy(&fixture).await;
     let path = |name: &str| format!("{root}/{name}");
     pinfold_recipes::ensure_path(&other, &path("conf")).await.unwrap();
@@ -92,8 +93,8 @@ async fn later_calls_use_the_new_session() {
     let root = fixture.root("outage");
     let path = |name: &str| format!("{root}/{name}");
     let lock = Lock::new(client.clone(), &path("lock"));
-    let (counter, queue) =
-        (Counter::new(client.clone(), &path("n")), Queue::new(client.clone(), &path("q")));
+    let counter = Counter::new(client.clone(), &path("n"));
+    let queue = Queue::new(client.clone(), &path("q"));
     let tasks = TaskQueue::new(client.clone(), &path("tasks"));
     tasks.submit("first".into(), SubmitOptions::default()).await.unwrap();
     let hold = lock.acquire("first".into()).await.unwrap();
@@ -153,12 +154,15 @@ async fn client_closed_after_expiry_stays_closed() {
 #[tokio::test]
 async fn campaign_during_an_outage_leaves_no_candidate_in_a_renewed_session() {
     let fixture = Fixture::start();
-    let (path, relay) = (fixture.root("outage"), fixture.proxy());
-    let (session_timeout, renew_session) = (SESSION_TIMEOUT, true);
+    let path = fixture.root("outage");
+    let relay = fixture.proxy();
+    let session_timeout = SESSION_TIMEOUT;
+    let renew_session = true;
     let options = Options { session_timeout, renew_session, ..Options::new(relay.address()) };
     let client = Client::connect(options).await.unwrap();
     let election = LeaderElection::new(client.clone(), &path);
-    let (mut terms, first_session) = (election.terms(""), client.living());
+    let mut terms = election.terms("");
+    let first_session = client.living();
     let term = terms.next().await.unwrap();
     relay.close();
     term.lost().await;

@@ -109,7 +109,9 @@ fn program_written_for_the_released_api_compiles() {
         NodeEvent::Waiting { owner: 0 },
         PartitionEvent::Revoked { item: String::new() },
     );
-    let (lock, election, node) = (LockLayout::Kazoo, ElectionLayout::Kazoo, NodeMode::Persistent);
+    let lock = LockLayout::Kazoo;
+    let election = ElectionLayout::Kazoo;
+    let node = NodeMode::Persistent;
     assert_ne!((lock, election, node), Default::default());
     let _: fn(Cause, SessionState, Outcome, EventKind, TaskPlace) = match_enums;
     let _: Result<Bytes, Failure> = Err("a string converts to a failure".into());

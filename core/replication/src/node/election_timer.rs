@@ -84,10 +84,12 @@ impl<L: LogStore> RaftNode<L> {
     /// The extension postpones this server's campaign, and a leader's check of its quorum. It does
     /// not postpone a vote, because one slow disk would then delay every failover.
     pub(super) fn tick_with_extension(&mut self) {
-        let (raft, timer) = (&mut self.raw.raft, &mut self.timer);
+        let raft = &mut self.raw.raft;
+        let timer = &mut self.timer;
         let has_leader = raft.leader_id != INVALID_ID;
         if has_leader && raft.commit_to_current_term() {
-            (timer.backoff, timer.next_backoff) = (0, 0);
+            timer.backoff = 0;
+            timer.next_backoff = 0;
         }
         let is_leader = raft.state == StateRole::Leader;
         let timeout =

@@ -29,7 +29,8 @@ impl<L: LogStore> RaftNode<L> {
     /// instead of further entries. That append follows the entries, so its response shows whether
     /// they have arrived.
     pub(super) fn step_heartbeat_response(&mut self, response: Message) -> raft::Result<()> {
-        let (raft, peer) = (&mut self.raw.raft, response.from);
+        let raft = &mut self.raw.raft;
+        let peer = response.from;
         let is_current = raft.state == StateRole::Leader && response.term == raft.term;
         let waiting = raft.prs().get(peer).filter(|progress| {
             is_current && progress.is_paused() && progress.state != ProgressState::Snapshot
@@ -45,8 +46,11 @@ impl<L: LogStore> RaftNode<L> {
         }
         let mut append = Message::default();
         append.set_msg_type(MessageType::MsgAppend);
-        (append.from, append.to, append.term) = (raft.id, peer, raft.term);
-        (append.index, append.log_term) = (index, log_term);
+        append.from = raft.id;
+        append.to = peer;
+        append.term = raft.term;
+        append.index = index;
+        append.log_term = log_term;
         append.commit = raft.raft_log.committed;
         raft.msgs.push(append);
         // `raft` sends nothing to a follower that is waiting for a snapshot.
@@ -80,7 +84,8 @@ impl<L: LogStore> RaftNode<L> {
 
     fn set_flow(&mut self, peer: u64, state: ProgressState, paused: bool) {
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(peer) {
-            (progress.state, progress.paused) = (state, paused);
+            progress.state = state;
+            progress.paused = paused;
         }
     }
 
@@ -121,7 +126,8 @@ impl<L: LogStore> RaftNode<L> {
             self.stall = Some(stall);
             return;
         }
-        let (mut electors, mut supplied) = (Vec::new(), vec![raft.id]);
+        let mut electors = Vec::new();
+        let mut supplied = vec![raft.id];
         for (id, matched) in stall.matched.into_iter().filter(|(id, _)| *id != raft.id) {
             let Some(progress) = raft.prs().get(id).filter(|it| it.recent_active) else { continue };
             if !self.rewound.contains(&translate::id_from_raft(id)) {

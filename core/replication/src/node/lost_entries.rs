@@ -45,7 +45,8 @@ impl<L: LogStore> RaftNode<L> {
     /// Returns an error if an entry is not in memory and cannot be read.
     #[doc(hidden)]
     pub fn entries_after(&self, index: u64) -> Result<Vec<LogEntry>, StoreError> {
-        let (mut entries, end) = (Vec::new(), self.store().last_index() + 1);
+        let mut entries = Vec::new();
+        let end = self.store().last_index() + 1;
         loop {
             let next = index + 1 + entries.len() as u64;
             if next >= end {
@@ -81,8 +82,10 @@ impl<L: LogStore> RaftNode<L> {
         &mut self,
         heartbeat: &mut Message,
     ) -> Result<(), StoreError> {
-        let (log, term) = (&self.raw.raft.raft_log, self.raw.raft.term);
-        let (acknowledged, last) = (heartbeat.commit, log.last_index());
+        let log = &self.raw.raft.raft_log;
+        let term = self.raw.raft.term;
+        let acknowledged = heartbeat.commit;
+        let last = log.last_index();
         if heartbeat.term < term {
             return Ok(());
         }
@@ -108,7 +111,8 @@ impl<L: LogStore> RaftNode<L> {
         if !self.membership.is_single(self.id()) {
             return Ok(());
         }
-        let (log, term) = (&self.raw.raft.raft_log, self.raw.raft.term);
+        let log = &self.raw.raft.raft_log;
+        let term = self.raw.raft.term;
         let is_outdated = match message.get_msg_type() {
             MessageType::MsgHeartbeat | MessageType::MsgAppend | MessageType::MsgSnapshot => {
                 message.term >= term

@@ -15,7 +15,8 @@ fn led_group() -> Group {
 
 /// Passes `message` to server `id`, and returns the messages that the server sends.
 fn deliver(group: &mut Group, id: u64, message: &[u8]) -> Vec<Outgoing> {
-    let (node, mut sent) = (group.nodes.get_mut(&id).unwrap(), Vec::new());
+    let node = group.nodes.get_mut(&id).unwrap();
+    let mut sent = Vec::new();
     node.step(message).unwrap();
     while node.has_ready() {
         node.advance(&mut |message| sent.push(message)).unwrap();
@@ -77,7 +78,8 @@ fn leader_steps_down_if_one_voter_is_down_and_two_receive_no_entries() {
     let mut group = Group::new(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]);
     group.nodes.get_mut(&1).unwrap().campaign().unwrap();
     group.run_until_idle();
-    (group.delayed_appends, group.partitioned) = (Some(Vec::new()), Some(5));
+    group.delayed_appends = Some(Vec::new());
+    group.partitioned = Some(5);
     group.propose(1, "stuck").unwrap();
     let append = group.delayed_appends.iter().flatten().find(|it| it.to == 2).unwrap().clone();
     group.nodes.get_mut(&2).unwrap().step(&append.bytes).unwrap();
@@ -88,7 +90,8 @@ fn leader_steps_down_if_one_voter_is_down_and_two_receive_no_entries() {
 #[test]
 fn leader_that_the_others_cannot_replace_keeps_waiting() {
     let mut group = led_group();
-    (group.delayed_appends, group.partitioned) = (Some(Vec::new()), Some(3));
+    group.delayed_appends = Some(Vec::new());
+    group.partitioned = Some(3);
     group.propose(1, "stuck").unwrap();
     let term = group.nodes[&1].status().term;
     group.tick(500);

@@ -366,7 +366,8 @@ fn wiped_sole_initial_voter_does_not_elect_itself() {
 
 /// Returns an independent copy of a node's store.
 fn copy_store(group: &Group, id: NodeId) -> MemoryLog {
-    let (copy, disk) = (MemoryLog::default(), group.nodes[&id].store().0.lock().unwrap());
+    let copy = MemoryLog::default();
+    let disk = group.nodes[&id].store().0.lock().unwrap();
     copy.0.lock().unwrap().start = disk.start.clone();
     copy.0.lock().unwrap().entries = disk.entries.clone();
     copy

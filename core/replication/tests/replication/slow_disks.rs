@@ -20,7 +20,8 @@ fn slow_group(sync_ticks: usize) -> Group {
 
 /// Ends the running sync of server `id`, and delivers its acknowledgements.
 fn end_sync(group: &mut Group, id: NodeId) {
-    let (node, mut sent) = (group.nodes.get_mut(&id).unwrap(), Vec::new());
+    let node = group.nodes.get_mut(&id).unwrap();
+    let mut sent = Vec::new();
     node.store().0.lock().unwrap().background_syncs = 1;
     node.poll_persist(&mut Context::from_waker(Waker::noop()), &mut |it| sent.push(it)).unwrap();
     for message in sent {

@@ -58,7 +58,8 @@ impl Node {
         if self.has_wide_counter() {
             let next = self.counter() + u64::from(count.unsigned_abs());
             let Ok(laps) = i32::try_from(next >> 31) else { return false };
-            (self.version, self.creations) = (laps, next as i32 | i32::MIN);
+            self.version = laps;
+            self.creations = next as i32 | i32::MIN;
             return true;
         }
         self.creations.checked_add(count).map(|next| self.creations = next).is_some()
@@ -92,7 +93,9 @@ mod tests {
     }
 
     fn create(state: &mut StateMachine, path: &str, flags: i32) -> String {
-        let (path, acl, kind) = (path.to_owned(), Acl::open_unsafe(), CreateKind::Plain);
+        let path = path.to_owned();
+        let acl = Acl::open_unsafe();
+        let kind = CreateKind::Plain;
         match apply(state, Body::Request(Op::Create { path, data: None, acl, flags, kind })) {
             Outcome::Done(OpOutcome::Created { path, .. }) => path.to_string(),
             other => format!("{other:?}"),

@@ -166,7 +166,8 @@ impl StateMachine {
     /// `ids`. A quota allows as many bytes of long paths and ACLs as it allows of data.
     pub fn oversized_growth(&self, ops: &[Op], ids: &[Id]) -> Vec<OversizedGrowth> {
         let quotas = self.tree.quotas();
-        let (mut by_quota, mut seen) = (BTreeMap::<ArcStr, Tally>::new(), HashSet::new());
+        let mut by_quota = BTreeMap::<ArcStr, Tally>::new();
+        let mut seen = HashSet::new();
         for (index, op) in ops.iter().enumerate() {
             let Some(owner) = quotas.closest_quota(start_of(op.path())) else { continue };
             let tally = by_quota.entry(owner).or_default();
@@ -233,7 +234,8 @@ mod tests {
         let delete = |path: &str| Op::Delete { path: path.to_owned(), version: -1 };
         let reader = Acl { perms: Perms::READ, id: Id::new("digest", format!("{:6000}:h", "")) };
         let list = [Acl::open_unsafe(), vec![reader]].concat();
-        let (long, acl_bytes) = (format!("/a/b/{:n<995}", ""), acl::memory(&list) as i64 - 4096);
+        let long = format!("/a/b/{:n<995}", "");
+        let acl_bytes = acl::memory(&list) as i64 - 4096;
         let [outer, inner] = ["/a", "/a/b"].map(|it| format!("/zookeeper/quota{it}{LIMITS}"));
 
         apply(["/a", "/a/b", &long, "/zookeeper/quota/a", "/zookeeper/quota/a/b"].map(open).into());

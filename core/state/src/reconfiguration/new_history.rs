@@ -25,7 +25,8 @@ const SKEW_EPOCHS: i64 = 24;
 
 /// Returns the zxid that stands for the time `wall_ms`, or `None` if the clock is evidently wrong.
 fn zxid_at(wall_ms: i64) -> Option<i64> {
-    let (hours, rest_ms) = (wall_ms / HOUR_MS, wall_ms % HOUR_MS);
+    let hours = wall_ms / HOUR_MS;
+    let rest_ms = wall_ms % HOUR_MS;
     PLAUSIBLE_MS.contains(&wall_ms).then(|| (hours << 32) + (rest_ms << 32) / HOUR_MS)
 }
 
@@ -50,7 +51,8 @@ impl StateMachine {
         self.pending = None;
         let first_lost = self.last_zxid.saturating_add(1);
         self.last_zxid = zxid_after_restore(self.last_zxid, wall_ms);
-        (self.lost_zxids, self.last_restore) = (first_lost..self.last_zxid, None);
+        self.lost_zxids = first_lost..self.last_zxid;
+        self.last_restore = None;
         self.restores.discarded.push(self.lost_zxids.clone());
     }
 

@@ -76,7 +76,8 @@ impl BlockReader {
                 Content::Pending(next.map_err(|_| input.invalid("pending configuration"))?)
             }
             NODES => {
-                let (known, mut nodes) = (self.acls.len(), Vec::new());
+                let known = self.acls.len();
+                let mut nodes = Vec::new();
                 while !input.is_empty() {
                     nodes.push(self.node(&mut input)?);
                 }
@@ -92,7 +93,9 @@ impl BlockReader {
             return Err(input.invalid("snapshot format version"));
         }
         self.has_header = true;
-        let (last_zxid, sessions, nodes) = (input.i64()?, input.i64()?, input.i64()?);
+        let last_zxid = input.i64()?;
+        let sessions = input.i64()?;
+        let nodes = input.i64()?;
         let lost_zxids = if input.is_empty() { 0..0 } else { input.i64()?..input.i64()? };
         let restores = match input.is_empty() {
             true => RestoreRecord::default(),
@@ -157,7 +160,8 @@ impl Default for Restoration {
     fn default() -> Restoration {
         // The expected counts start at -1 until the snapshot header supplies the real counts. If
         // the snapshot has no header, the -1 makes `finish` fail.
-        let (machine, tree) = (StateMachine::empty(), TreeBuilder::default());
+        let machine = StateMachine::empty();
+        let tree = TreeBuilder::default();
         Restoration { machine, tree, expected: (-1, -1), stack: Vec::new() }
     }
 }

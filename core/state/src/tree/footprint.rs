@@ -143,11 +143,13 @@ impl StateMachine {
     /// Estimates the effect if a caller with the identities `ids` applied `ops` atomically to the
     /// current state. The operations are not validated.
     pub fn growth(&self, ops: &[Op], ids: &[Id]) -> Growth {
-        let (mut growth, mut first_op) = (Growth::default(), None);
+        let mut growth = Growth::default();
+        let mut first_op = None;
         // The znodes that earlier operations have changed. `None` stands for a deleted one.
         let mut changed: HashMap<&str, Option<Shape>> = HashMap::new();
         for (index, op) in ops.iter().enumerate() {
-            let (path, total) = (op.path(), growth.change.total());
+            let path = op.path();
+            let total = growth.change.total();
             let stored = self.tree.get(path).map(Shape::of);
             let before = changed.get(path).copied().unwrap_or(stored);
             if let Op::Create { acl, .. } | Op::SetAcl { acl, .. } = op {

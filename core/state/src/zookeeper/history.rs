@@ -302,7 +302,9 @@ impl History {
                         && set.path != CONFIG
                         && stat.czxid < txn.zxid
                         && set.version > stat.version.max(0).saturating_add(1);
-                    (stat.version, stat.mzxid, stat.mtime) = (set.version, txn.zxid, txn.time_ms);
+                    stat.version = set.version;
+                    stat.mzxid = txn.zxid;
+                    stat.mtime = txn.time_ms;
                 }
                 rest
             }
@@ -359,7 +361,8 @@ impl History {
         let Some(parent) = self.nodes.get_mut(parent_of(create.path)) else { return };
         let next = if cversion == -1 { parent.stat.cversion.saturating_add(1) } else { cversion };
         if next > parent.stat.cversion {
-            (parent.stat.cversion, parent.stat.pzxid) = (next, zxid);
+            parent.stat.cversion = next;
+            parent.stat.pzxid = zxid;
         }
         if let Some(node) = self.nodes.get_mut(create.path) {
             if node.stat.czxid == zxid && node.stat.aversion == 0 {
@@ -378,7 +381,8 @@ impl History {
             ephemeral_owner: owner,
             pzxid: zxid,
         };
-        let (data, acl) = (create.data.map(Arc::from), Some(Arc::new(create.acl)));
+        let data = create.data.map(Arc::from);
+        let acl = Some(Arc::new(create.acl));
         self.insert(create.path, Stored { data, acl, stat });
     }
 

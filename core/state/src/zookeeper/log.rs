@@ -40,7 +40,8 @@ pub fn read_log(bytes: &[u8]) -> Result<Log<'_>, FileError> {
     if !bytes.starts_with(&MAGIC) {
         return Err(FileError::new(0, "not a ZooKeeper transaction log: invalid header"));
     }
-    let (mut transactions, mut offset) = (Vec::new(), HEADER_LEN);
+    let mut transactions = Vec::new();
+    let mut offset = HEADER_LEN;
     while let Some((sum, transaction)) = read_record(bytes, offset) {
         if sum != u64::from(adler32_slice(transaction)) {
             return Err(FileError::new(offset, "transaction checksum mismatch"));

@@ -65,7 +65,8 @@ impl<'a> Input<'a> {
     fn verify_checksum(&mut self) -> Result<(), FileError> {
         self.sum.write_slice(&self.bytes[self.summed..self.offset]);
         self.summed = self.offset;
-        let (offset, expected) = (self.offset, i64::from(self.sum.checksum()));
+        let offset = self.offset;
+        let expected = i64::from(self.sum.checksum());
         let (sum, _): (i64, &str) = self.read("the checksum")?;
         match sum == expected {
             true => Ok(()),

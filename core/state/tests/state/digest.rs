@@ -89,7 +89,8 @@ fn state(data: &str, acl: Vec<Acl>, time_ms: i64, timeout_ms: i32) -> StateMachi
     let open = Body::CreateSession { password: [3; 16], timeout_ms };
     machine.apply(&Entry::internal(1, 1, open));
     let data = Some(Bytes::from(data.to_owned()));
-    let (path, kind) = ("/n".to_owned(), CreateKind::Plain);
+    let path = "/n".to_owned();
+    let kind = CreateKind::Plain;
     let create = Op::Create { path, data, acl, flags: 0, kind };
     machine.apply(&Entry::internal(time_ms, 1, Body::Request(create)));
     machine

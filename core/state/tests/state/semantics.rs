@@ -370,7 +370,8 @@ fn snapshot_is_isolated_and_restores_completely() {
     assert!(StateMachine::restore(blocks[1..].to_vec()).is_err());
     let cut = blocks[2].slice(..blocks[2].len() - 3);
     assert!(StateMachine::restore([blocks[0].clone(), blocks[1].clone(), cut]).is_err());
-    let (mut mixed, mut twice) = (blocks.clone(), blocks);
+    let mut mixed = blocks.clone();
+    let mut twice = blocks;
     mixed.swap(2, 3);
     assert!(StateMachine::restore(mixed).is_err());
     twice[3] = twice[2].clone();

@@ -37,7 +37,8 @@ impl Folder {
     /// Opens the claimed folder for a backup of `source`. A folder without a manifest gets one that
     /// describes its files.
     pub(super) fn open(claim: Claim, source: &Inspection) -> Result<Folder> {
-        let (fs, path) = (Arc::clone(&claim.fs), claim.path.clone());
+        let fs = Arc::clone(&claim.fs);
+        let path = claim.path.clone();
         let cluster = source.identity().cluster;
         let existing = existing_backup(&fs, &path, source)?;
         let stored = Manifest::read(&*fs, &path)?;
@@ -74,7 +75,8 @@ impl Folder {
 
     /// Replaces the manifest.
     pub(super) fn commit(&mut self, manifest: Manifest) -> Result<()> {
-        let (temporary, text) = (self.path.join(IDENTITY_TEMP_FILE), manifest.encode());
+        let temporary = self.path.join(IDENTITY_TEMP_FILE);
+        let text = manifest.encode();
         let file = self.fs.create(&temporary).context("create", &temporary)?;
         file.write_at(text.as_bytes(), 0).context("write", &temporary)?;
         self.publish(&*file, &temporary, &self.path, Manifest::FILE)?;
@@ -105,7 +107,8 @@ impl Folder {
         range: &mut RestorableRange,
         records: impl Iterator<Item = Result<Record>>,
     ) -> std::result::Result<(), Failure> {
-        let (cluster, mut bytes) = (self.manifest.cluster, BytesMut::new());
+        let cluster = self.manifest.cluster;
+        let mut bytes = BytesMut::new();
         let mut records = records.peekable();
         while let Some(record) = records.next() {
             let record = record.map_err(Failure::Source)?;
@@ -119,7 +122,8 @@ impl Folder {
                 bytes.extend_from_slice(&segment::header(cluster, number, record.index));
             }
             // Declare all earlier bytes as durable, so that damage is never taken for a torn write.
-            let (salt, offset) = (Salt { cluster, segment: number }, bytes.len() as u32);
+            let salt = Salt { cluster, segment: number };
+            let offset = bytes.len() as u32;
             record::encode(&record, salt, offset.into(), offset, &mut bytes);
             range.last = SnapshotId { index: record.index, term: record.term };
             if bytes.len() >= SEGMENT_BYTES || records.peek().is_none() {
@@ -132,7 +136,8 @@ impl Folder {
     }
 
     fn write_segment(&mut self, number: u64, bytes: &[u8]) -> Result<()> {
-        let (dir, name) = (self.path.join(LOG_SUBDIR), Segment::name(number));
+        let dir = self.path.join(LOG_SUBDIR);
+        let name = Segment::name(number);
         let temporary = dir.join(format!("{name}.tmp"));
         let file = self.fs.create(&temporary).context("create", &temporary)?;
         file.write_at(bytes, 0).context("write", &temporary)?;
@@ -193,7 +198,8 @@ pub(super) fn existing_backup(
         }
         Err(error) => return Err(error),
     };
-    let (theirs, ours) = (existing.identity().cluster, source.identity().cluster);
+    let theirs = existing.identity().cluster;
+    let ours = source.identity().cluster;
     if theirs == ours {
         return Ok(Some(existing));
     }
@@ -226,7 +232,8 @@ fn copy_verified(
 /// Returns an error unless both directories have the same snapshot under `id`. The snapshots can
 /// differ if a server was started from an old copy of its directory and used a term again.
 fn check_same(source: &Inspection, backup: &Inspection, id: SnapshotId) -> Result<()> {
-    let (mut ours, mut theirs) = (backup.snapshot(id)?, source.snapshot(id)?);
+    let mut ours = backup.snapshot(id)?;
+    let mut theirs = source.snapshot(id)?;
     loop {
         match (ours.next().transpose()?, theirs.next().transpose()?) {
             (None, None) => return Ok(()),

@@ -92,8 +92,10 @@ impl Manifest {
             "{HEADER}\nformat {FORMAT}\nensemble {cluster:016x}\nnext-segment {next_segment}\n"
         );
         for RestorableRange { first, last, snapshots, segments } in ranges {
-            let (first, last, low, high) =
-                (position(first), position(last), segments.start, segments.end);
+            let first = position(first);
+            let last = position(last);
+            let low = segments.start;
+            let high = segments.end;
             text += &format!("range {first} to {last} segments {low} to {high}\n");
             text.extend(snapshots.iter().map(|id| format!("snapshot {}\n", position(id))));
         }

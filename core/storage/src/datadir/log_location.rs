@@ -19,7 +19,8 @@ pub(crate) const LOG_SUBDIR: &str = "log";
 /// refers to the default location.
 pub(super) fn configured_dir(data_dir: &Path, log_dir: Option<&Path>) -> Option<PathBuf> {
     let to_absolute = |path: &Path| absolute(path).unwrap_or_else(|_| path.to_owned());
-    let (data_dir, log_dir) = (to_absolute(data_dir), to_absolute(log_dir?));
+    let data_dir = to_absolute(data_dir);
+    let log_dir = to_absolute(log_dir?);
     (log_dir != data_dir && log_dir != data_dir.join(LOG_SUBDIR)).then_some(log_dir)
 }
 
@@ -86,7 +87,8 @@ pub(super) fn resolve(
     configured: Option<PathBuf>,
 ) -> Result<Option<PathBuf>> {
     let location = |dir: &Option<PathBuf>| dir.clone().unwrap_or_else(|| data_dir.to_owned());
-    let (old, new) = (location(&recorded), location(&configured));
+    let old = location(&recorded);
+    let new = location(&configured);
     let reject = |reason: &str| {
         let reason = format!("is expected in {}, {reason}", old.display());
         Err(Error::LogPlace { path: data_dir.to_owned(), reason })
@@ -111,7 +113,8 @@ pub(super) fn resolve(
         );
     }
     if recorded != configured {
-        let (old, new) = (old.display(), new.display());
+        let old = old.display();
+        let new = new.display();
         tracing::warn!(
             "continuing to use the log in {old}; to use {new} instead, stop the server and move \
              the `log` directory there"

@@ -99,10 +99,13 @@ impl DataDir {
     #[doc(hidden)]
     pub fn upkeep(&self) -> Upkeep {
         let DataDir { fs, path, identity, log_dir, .. } = self;
-        let (identity, log_dir) = (identity.clone(), log_dir.clone());
+        let identity = identity.clone();
+        let log_dir = log_dir.clone();
         let myid = read_text(&**fs, &path.join(MYID_FILE)).ok();
         let has_lock_file = fs.list(path).is_ok_and(|names| names.contains(&LOCK_FILE.into()));
-        let (fs, path, new_lock) = (fs.clone(), path.clone(), Arc::default());
+        let fs = fs.clone();
+        let path = path.clone();
+        let new_lock = Arc::default();
         Upkeep { fs, path, identity, log_dir, myid, has_lock_file, new_lock }
     }
 }
@@ -174,7 +177,9 @@ impl Claim {
             self.fs.create_dir_all(log).context("create", log)?;
             self.locks.push(lock(&*self.fs, log)?);
         }
-        let (fs, path, log_dir) = (self.fs.clone(), self.path.clone(), self.log_dir.clone());
+        let fs = self.fs.clone();
+        let path = self.path.clone();
+        let log_dir = self.log_dir.clone();
         let directory = DataDir { fs, path, identity, log_dir, fresh: false, _locks: Vec::new() };
         let DataDir { fs, path, identity, log_dir, .. } = &directory;
         // The copy needs space, so on a full disk it fails before anything has been moved.

@@ -61,7 +61,8 @@ impl Original {
     fn open(fs: &dyn FileSystem, path: &Path) -> io::Result<Arc<Original>> {
         let root = Directory::open(fs, path)?;
         let subdirs = [LOG_SUBDIR, SNAPSHOTS_SUBDIR].map(|name| {
-            let (path, absent) = (path.join(name), Directory { status: root.status, handle: None });
+            let path = path.join(name);
+            let absent = Directory { status: root.status, handle: None };
             let dir = Directory::open(fs, &path).unwrap_or(absent);
             (path, dir)
         });

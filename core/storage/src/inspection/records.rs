@@ -133,12 +133,15 @@ impl Records {
             None => contents.first <= self.next,
         };
         if !follows {
-            let (last, file, first) = (self.next - 1, contents.path.display(), contents.first);
+            let last = self.next - 1;
+            let file = contents.path.display();
+            let first = contents.first;
             let reason = format!("the log has a gap after record {last}; {file} starts at {first}");
             return Err(earlier_damage.unwrap_or(Error::incomplete(&self.source.path, reason)));
         }
         if self.base.is_some_and(|base| contradicts(&contents, base)) {
-            (self.numbers, self.end) = (Vec::new().into_iter(), LogEnd::BeforeSnapshot);
+            self.numbers = Vec::new().into_iter();
+            self.end = LogEnd::BeforeSnapshot;
             return Ok(());
         }
         let reaches_next = contents.last() + 1 >= self.next;

@@ -113,7 +113,8 @@ impl Inspection {
                 if range.segments.is_empty() {
                     range.segments.start = stored.segment;
                 }
-                (range.last, range.segments.end) = (id, stored.segment + 1);
+                range.last = id;
+                range.segments.end = stored.segment + 1;
                 Ok(())
             })
         });

@@ -72,7 +72,8 @@ impl Log {
         let expect = |segment: &Segment| {
             let is_next = max_bytes > 0 && (segment.first..=segment.last()).contains(&next);
             let records = is_next.then(|| {
-                let (low, start) = (next, segment.offset(next));
+                let low = next;
+                let start = segment.offset(next);
                 let limit = start.saturating_add(max_bytes);
                 next = segment.first + segment.offsets.partition_point(|at| *at < limit) as u64;
                 max_bytes = limit.saturating_sub(segment.offset(next));

@@ -394,7 +394,8 @@ fn unfinished_snapshot_is_not_listed_and_is_deleted() {
     dir.snapshots().unwrap();
     assert_eq!(files(), 0);
     // Dropping a writer must not affect another writer with the same snapshot ID.
-    let (abandoned, finished) = (begin(), begin());
+    let abandoned = begin();
+    let finished = begin();
     drop(abandoned);
     finished.finish().unwrap();
     assert_eq!((store.list().unwrap(), files()), (vec![id], 1));
@@ -405,7 +406,8 @@ fn unfinished_snapshot_is_not_listed_and_is_deleted() {
 fn only_the_blocks_after_the_first_32_mib_are_compressed() {
     let root = TempDir::new().unwrap();
     let store = open(root.path()).unwrap().snapshots().unwrap();
-    let (leading, repetitive) = (vec![1; 32 << 20], vec![2; 1 << 20]);
+    let leading = vec![1; 32 << 20];
+    let repetitive = vec![2; 1 << 20];
     let write_and_verify = |index, blocks: &[&[u8]]| {
         let reader = store.open_checked(snapshot(&store, index, blocks)).unwrap();
         let path = reader.path().to_owned();

@@ -191,7 +191,8 @@ fn partially_written_unsynced_batch_is_a_torn_write() {
 fn purged_file_is_reused_without_resurrecting_old_records() {
     let dir = TempDir::new().unwrap();
     let mut log = open(dir.path()).unwrap();
-    let (mut names, mut files) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut files = BTreeSet::new();
     for index in 1..=90 {
         log.append(&[record(index)]).unwrap();
         log.sync().unwrap();

@@ -182,7 +182,8 @@ impl Program {
         if let Some((terminal, group)) = terminal.as_mut().zip(group) {
             terminal.set_program_group(group);
         }
-        let (lease_client, lease_socket) = (client.clone(), Arc::clone(&socket));
+        let lease_client = client.clone();
+        let lease_socket = Arc::clone(&socket);
         let lease_task = tokio::spawn(async move {
             while renew_lease(&lease_client, &lease_socket) {
                 tokio::time::sleep(lease_client.session_timeout() / 10).await;

@@ -126,8 +126,10 @@ impl Mirror {
 
     /// Fails if copying would destroy data that the user probably wants to keep.
     async fn check_servers(&self, overwrites: bool) -> Result<(), Failure> {
-        let (source, target) = (&self.source, &self.target.client);
-        let (has_data, existing) = (first_child(source).await?, first_child(target).await?);
+        let source = &self.source;
+        let target = &self.target.client;
+        let has_data = first_child(source).await?;
+        let existing = first_child(target).await?;
         if is_nested(source, target).await? || is_nested(target, source).await? {
             let reason = "one of the source and the target is a subtree of the other";
             return Err(Failure::System(format!("{reason}; choose separate chroots")));
@@ -206,7 +208,8 @@ impl Mirror {
 
     /// Copies the current state of each znode that `watch` reports, until the watch ends.
     async fn copy_changes(&mut self, mut watch: Watch) -> Result<(), Failure> {
-        let (mut postponed, mut next) = (BTreeMap::<String, u64>::new(), watch.next().await);
+        let mut postponed = BTreeMap::<String, u64>::new();
+        let mut next = watch.next().await;
         while let Some(first) = next {
             let mut events = vec![first];
             events.extend(std::iter::from_fn(|| watch.try_next()));
@@ -215,7 +218,8 @@ impl Mirror {
             }
             let mut paths = affected_paths(&self.source, events);
             paths.extend(postponed.keys().cloned());
-            let (Target { access, known, .. }, mut found) = (&self.target, FoundTree::new());
+            let Target { access, known, .. } = &self.target;
+            let mut found = FoundTree::new();
             let read = read_changes(&self.source, access, known, &mut found, paths).await?;
             let is_gone = |path: &&String| found.get(*path).is_none_or(|it| it.stat.is_ephemeral());
             let deleted = self.target.subtrees(read.iter().filter(is_gone));

@@ -305,7 +305,8 @@ pub(crate) async fn run(command: &QueueCommand) -> Result<u8, Failure> {
 async fn submit(arguments: &Submit) -> Result<u8, Failure> {
     let options = arguments.options();
     with_client(&arguments.session, &arguments.root, async |client| {
-        let (queue, limit) = (TaskQueue::new(client.clone(), &arguments.root), max_payload(client));
+        let queue = TaskQueue::new(client.clone(), &arguments.root);
+        let limit = max_payload(client);
         if arguments.lines {
             let reader = stdin::LineReader::new(limit, arguments.keyed);
             return stdin::submit_lines(&queue, reader, &options, arguments.json).await.map(|()| 0);

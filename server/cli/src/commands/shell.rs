@@ -182,7 +182,8 @@ impl Completer for ShellCompleter {
         _: &Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
         let start = line[..cursor].rfind(' ').map_or(0, |space| space + 1);
-        let (before, prefix) = (&line[..start], &line[start..cursor]);
+        let before = &line[..start];
+        let prefix = &line[start..cursor];
         if prefix.starts_with('/') {
             return Ok((start, self.paths(prefix)));
         }

@@ -142,7 +142,8 @@ async fn list_with_stats(
     is_included: impl Fn(&str) -> bool,
     progress: &Progress,
 ) -> Result<Vec<(String, Stat)>, Failure> {
-    let (mut all, mut next) = (Vec::new(), vec![root.to_owned()]);
+    let mut all = Vec::new();
+    let mut next = vec![root.to_owned()];
     while !next.is_empty() {
         let batch = next.split_off(next.len().saturating_sub(BATCH_SIZE));
         let list = |path: &String| client.get_children_after(path, "", u16::MAX);

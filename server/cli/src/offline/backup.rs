@@ -111,7 +111,8 @@ fn extend(
     })?;
     reject_inside_data(folder)?;
     // The copy starts after this time was read, so it has every write up to the time.
-    let (started, served) = (Timestamp::now(), last_served(&source));
+    let started = Timestamp::now();
+    let served = last_served(&source);
     let checking = Progress::timing("checking the log");
     let ending = check_log(&select(&source, None, None)?.view)?;
     drop(checking);
@@ -134,7 +135,8 @@ fn extend(
     let data_time = served.max(written).map(|time| time.min(Timestamp::now()));
     staleness(directory, is_running, data_time, started).into_iter().for_each(warn);
     if resolve(folder).starts_with(resolve(directory)) {
-        let (folder, directory) = (folder.display(), directory.display());
+        let folder = folder.display();
+        let directory = directory.display();
         warn(format_args!("{folder} is inside {directory} and is lost with it"));
     }
     out.print(&BackupSummary {
@@ -209,7 +211,8 @@ fn copy_backup(source: &Inspection, folder: &Path) -> Result<BackupReport, Offli
     let existing = inspect(folder).and_then(|copy| all_ranges(&copy)).unwrap_or_default();
     let end = |range: &RestorableRange| (range.last.term, range.last.index);
     let copied_end = existing.last().map(end);
-    let (mut copied, mut warnings) = (0, Vec::new());
+    let mut copied = 0;
+    let mut warnings = Vec::new();
     for range in earlier.iter().filter(|range| Some(end(range)) > copied_end) {
         match back_up(Arc::new(OsFileSystem), &source.within(range), folder) {
             Ok(report) => {

@@ -35,7 +35,8 @@ pub(super) struct MetricsFile<'a> {
 impl MetricsFile<'_> {
     /// Replaces the file at `path` atomically, so that the collector never reads a part of it.
     pub(super) fn write(&self, path: &Path) -> Result<(), OfflineError> {
-        let (mut exposition, folder) = (Exposition::default(), resolve(self.folder));
+        let mut exposition = Exposition::default();
+        let folder = resolve(self.folder);
         let labels = [("folder", &*folder.to_string_lossy())];
         exposition.gauge(SUCCESS, &labels, Timestamp::now().as_second());
         exposition.gauge(DATA, &labels, self.data_time.map_or(0, Timestamp::as_second));

@@ -145,7 +145,8 @@ pub(super) fn check_log(view: &Inspection) -> Result<Ending, OfflineError> {
         if matches!(records.end(), LogEnd::BeforeSnapshot)
             && let Some(number) = view.segments()?.last()
         {
-            let (end, synced) = (view.segment(*number, true, None)?.last(), expectation.synced);
+            let end = view.segment(*number, true, None)?.last();
+            let synced = expectation.synced;
             if end < synced {
                 return Err(OfflineError::Damaged(format!(
                     "the log of {} ends at record {end}, but the server had synced record {synced}",

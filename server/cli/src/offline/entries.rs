@@ -80,7 +80,9 @@ impl Line {
                 ))
             }
         };
-        let (index, term, bytes) = (record.index, record.term, record.data.len());
+        let index = record.index;
+        let term = record.term;
+        let bytes = record.data.len();
         Ok(Line { index, term, file: file.to_owned(), offset, bytes, kind })
     }
 }

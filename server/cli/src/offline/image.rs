@@ -62,9 +62,11 @@ impl Image {
 
     /// Reads all blocks of a snapshot and rebuilds the state from them.
     pub(crate) fn restore(mut reader: SnapshotReader) -> Result<Image, OfflineError> {
-        let (path, index) = (reader.path().to_owned(), reader.id().index);
+        let path = reader.path().to_owned();
+        let index = reader.id().index;
         let _progress = Progress::timing("loading a snapshot");
-        let (mut failure, mut offset) = (None, reader.offset());
+        let mut failure = None;
+        let mut offset = reader.offset();
         let blocks = std::iter::from_fn(|| {
             offset = reader.offset();
             match reader.next()? {
@@ -109,7 +111,8 @@ impl Image {
         view: &Inspection,
         at: Option<u64>,
     ) -> Result<(Image, Vec<String>), OfflineError> {
-        let (expectation, mut warnings) = (Expectation::read(view)?, Vec::new());
+        let expectation = Expectation::read(view)?;
+        let mut warnings = Vec::new();
         let target = at.unwrap_or(u64::MAX);
         let (base, mut image) = Image::snapshot_before(view, target, &mut warnings)?;
         let replayed = image.replay(view, base, target).and_then(|end| {
@@ -118,7 +121,8 @@ impl Image {
             warnings.extend(ending.gaps.into_iter().chain(ending.torn));
             Ok(())
         });
-        let (path, index) = (view.path().display(), image.index);
+        let path = view.path().display();
+        let index = image.index;
         match replayed {
             Ok(()) if at.is_some_and(|at| index < at) => Err(OfflineError::Other(format!(
                 "cannot reach record {target}: the data in {path} ends at record {index}"

@@ -145,7 +145,8 @@ fn check_ends(directory: &Inspection) -> Result<(), OfflineError> {
 
 fn report_torn_write(contents: &SegmentContents) {
     if matches!(contents.rest, Rest::Torn) {
-        let (file, offset) = (contents.path.display(), contents.end);
+        let file = contents.path.display();
+        let offset = contents.end;
         crate::print_error(format_args!("{file}: incomplete write at offset {offset}"));
     }
 }

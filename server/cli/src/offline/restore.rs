@@ -101,7 +101,8 @@ struct RestoreSummary {
 impl fmt::Display for RestoreSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let RestoreSummary { directory, znodes, sessions, zxid, skipped_sequences, point } = self;
-        let (from, time) = (&point.from, point.time.as_deref().unwrap_or("unknown"));
+        let from = &point.from;
+        let time = point.time.as_deref().unwrap_or("unknown");
         write!(f, "{directory}: {from}, {znodes} znodes, {sessions} sessions, ")?;
         writeln!(f, "zxid {zxid}, time {time}")?;
         writeln!(f, "Any write after zxid {zxid} is lost, even if it was acknowledged.")?;
@@ -212,7 +213,8 @@ fn load_directory(
     // A snapshot contains only committed records.
     let snapshot = directory.snapshots()?.last().map_or(0, |id| id.index);
     let committed = saved.map(|saved| saved.commit.max(snapshot).min(index));
-    let (index, range) = (Some(index), selection.number);
+    let index = Some(index);
+    let range = selection.number;
     Ok((state, RestorePoint { from: source, index, time, range, committed, warnings }))
 }
 
@@ -222,7 +224,8 @@ fn load_snapshot_file(file: &Path) -> Result<(StateMachine, RestorePoint), Offli
     const HEAD_BYTES: u64 = 8;
     let point = RestorePoint { from: file.display().to_string(), ..RestorePoint::default() };
     let failed = |error| error_at(file, error);
-    let (mut input, mut bytes) = (fs::File::open(file).map_err(failed)?, Vec::new());
+    let mut input = fs::File::open(file).map_err(failed)?;
+    let mut bytes = Vec::new();
     (&mut input).take(HEAD_BYTES).read_to_end(&mut bytes).map_err(failed)?;
     if !is_snapshot(&bytes) {
         let Image { state, index, .. } = Image::load(file, None)?;

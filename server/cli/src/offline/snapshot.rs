@@ -119,7 +119,8 @@ fn verify_all(out: &mut Output, directory: &Inspection) -> Result<bool, OfflineE
             // The server may have purged the snapshot since it was listed.
             Err(_) if !retry_read(|| directory.snapshots())?.contains(&id) => {}
             Err(failure) if failure.is_damage() => {
-                let (snapshot, damage) = (directory.snapshot_path(id), failure.to_string());
+                let snapshot = directory.snapshot_path(id);
+                let damage = failure.to_string();
                 out.print(&Damaged { snapshot: snapshot.display().to_string(), damage })?;
                 is_intact = false;
             }
@@ -181,7 +182,8 @@ pub(crate) fn diff(
     right: &Path,
     at: Option<u64>,
 ) -> Result<bool, OfflineError> {
-    let (left, right) = (Image::load(left, at)?, Image::load(right, at)?);
+    let left = Image::load(left, at)?;
+    let right = Image::load(right, at)?;
     if left.index != right.index {
         crate::print_error(format_args!(
             "the left side is at record {} and the right side at record {}; use --at to compare \
@@ -189,7 +191,8 @@ pub(crate) fn diff(
             left.index, right.index
         ));
     }
-    let (left, right) = (&left.state, &right.state);
+    let left = &left.state;
+    let right = &right.state;
     let mut same = left.digest() == right.digest();
     if left.last_zxid() != right.last_zxid() {
         let fields = vec![format!("{:#x} / {:#x}", left.last_zxid(), right.last_zxid())];

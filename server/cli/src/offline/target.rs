@@ -161,7 +161,8 @@ fn read_id(dir: &Path) -> Result<Option<u64>, OfflineError> {
 
 /// Copies the `myid` file atomically, unless `target` has one or `source` has none.
 pub(super) fn copy_id(source: &Path, target: &Path) -> Result<(), OfflineError> {
-    let (from, to) = (source.join(MYID), target.join(MYID));
+    let from = source.join(MYID);
+    let to = target.join(MYID);
     if to.exists() || !from.exists() {
         return Ok(());
     }

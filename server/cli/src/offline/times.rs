@@ -79,7 +79,10 @@ pub(super) fn find_point(
 /// between may belong on either side of `time`. Damaged parts of the log are skipped, because
 /// [`search`] reports those that matter.
 fn check_clock(view: &Inspection, time: Timestamp) -> Result<(), OfflineError> {
-    let (mut first_later, mut step_back, mut last_earlier, mut reached) = (None, None, 0, 0);
+    let mut first_later = None;
+    let mut step_back = None;
+    let mut last_earlier = 0;
+    let mut reached = 0;
     for base in [SnapshotId::ORIGIN].into_iter().chain(view.snapshots()?) {
         let Some(Ok(records)) = (base.index >= reached).then(|| view.records_after(base)) else {
             continue;
@@ -100,7 +103,8 @@ fn check_clock(view: &Inspection, time: Timestamp) -> Result<(), OfflineError> {
         }
     }
     let Some(((first, later), (back, earlier))) = first_later.zip(step_back) else { return Ok(()) };
-    let (if_ahead, if_behind) = (last_earlier.max(back - 1), first - 1);
+    let if_ahead = last_earlier.max(back - 1);
+    let if_behind = first - 1;
     let problem = format!(
         "the servers' clock went back: record {first} has the time {later}, but record {back} has \
          {earlier}; use --at {if_ahead} if the clock was ahead before that step, or --at \
@@ -111,7 +115,8 @@ fn check_clock(view: &Inspection, time: Timestamp) -> Result<(), OfflineError> {
 
 /// Searches the log after each snapshot, newest first, so that older damage is never read.
 fn search(view: &Inspection, time: Timestamp) -> Result<Neighbors, OfflineError> {
-    let (mut found, mut damage) = (Neighbors::default(), None);
+    let mut found = Neighbors::default();
+    let mut damage = None;
     for base in view.snapshots()?.into_iter().rev().chain([SnapshotId::ORIGIN]) {
         let is_early = time_at(view, base.index).is_some_and(|written| written <= time);
         let mut near = Neighbors { before: is_early.then_some(base.index), after: None };

@@ -85,7 +85,8 @@ pub(super) fn verify(out: &mut Output, folder: &Path) -> Result<bool, OfflineErr
         if let Some(range) = view.scope()
             && !found.iter().any(|part| (part.first, part.last) == (range.first, range.last))
         {
-            let (first, last) = (range.first.index.max(1), range.last.index);
+            let first = range.first.index.max(1);
+            let last = range.last.index;
             findings.add(format!("range {listed} should have all records from {first} to {last}"));
         }
         for (surveyed, range) in (1..).zip(&found) {

@@ -79,7 +79,8 @@ pub(crate) fn import(
     let history = replay::replay(&files, options.allow_missing_logs)?;
     // The clients of an exported session have a random password, which the snapshot does not store.
     let keeps_passwords = !options.expire_sessions && !replay::is_export(&files, &history);
-    let (epoch_change, renumbered) = (history.epoch_change(), history.renumbered_sessions());
+    let epoch_change = history.epoch_change();
+    let renumbered = history.renumbered_sessions();
     let adopted = history.adopt_fuzzy().map_err(|error| error_at(source, error));
     let Adopted { mut state, digest } = adopted?;
     if let Some((from, to)) = epoch_change.filter(|_| digest.is_none()) {
@@ -128,8 +129,10 @@ fn print_import_summary(
     digest: Option<i64>,
     json: bool,
 ) -> Result<(), OfflineError> {
-    let (znodes, sessions) = (state.node_count(), state.sessions().len());
-    let (zxid, target) = (format!("{:#x}", state.last_zxid()), target.display().to_string());
+    let znodes = state.node_count();
+    let sessions = state.sessions().len();
+    let zxid = format!("{:#x}", state.last_zxid());
+    let target = target.display().to_string();
     if json {
         let digest = digest.map(|digest| format!("{digest:x}"));
         let summary = json!({
@@ -201,8 +204,10 @@ pub(crate) fn export(
         |(id, session): &(i64, &pinfold_state::Session)| session.password == password(*id);
     let sessions = state.sessions().len();
     let resumable = state.sessions().iter().filter(is_resumable).count();
-    let (znodes, zxid) = (state.node_count(), format!("{:#x}", state.last_zxid()));
-    let (path, digest) = (path.display(), format!("{digest:x}"));
+    let znodes = state.node_count();
+    let zxid = format!("{:#x}", state.last_zxid());
+    let path = path.display();
+    let digest = format!("{digest:x}");
     if json {
         let summary = json!({
             "snapshot": path.to_string(), "znodes": znodes, "sessions": sessions,

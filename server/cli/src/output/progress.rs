@@ -44,8 +44,10 @@ impl Progress {
         if !*STDERR_IS_TERMINAL {
             return Progress::default();
         }
-        let (done, started) = (Arc::new(AtomicUsize::new(0)), Instant::now());
-        let (count, (running, stopped)) = (Arc::clone(&done), mpsc::channel());
+        let done = Arc::new(AtomicUsize::new(0));
+        let started = Instant::now();
+        let count = Arc::clone(&done);
+        let (running, stopped) = mpsc::channel();
         let thread = std::thread::Builder::new().spawn(move || {
             while stopped.recv_timeout(REFRESH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 let seconds = started.elapsed().as_secs();

@@ -62,10 +62,12 @@ mod tests {
 
     #[test]
     fn server_whose_log_directory_has_no_segment_is_new() {
-        let (standalone, dir) = (Server::start().unwrap(), tempfile::tempdir().unwrap());
+        let standalone = Server::start().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("log/lost+found")).unwrap();
         fs::write(dir.path().join("log/pinfold.lock"), "").unwrap();
-        let (data, address) = (dir.path().display(), standalone.address());
+        let data = dir.path().display();
+        let address = standalone.address();
         let own = pinfold_testkit::free_port();
         let text = format!(
             "dataDir={data}\nserver.1=127.0.0.1:1:2;{address}\nserver.2=127.0.0.1:3:4;{own}\n"

@@ -111,8 +111,8 @@ mod tests {
         let admin = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut config = Config { listen: server.address(), ..Config::default() };
         assert_eq!(check(&config), Ok(()));
-        (config.admin.enabled, config.admin.port) =
-            (Some(true), admin.local_addr().unwrap().port());
+        config.admin.enabled = Some(true);
+        config.admin.port = admin.local_addr().unwrap().port();
         std::thread::spawn(move || {
             let (stream, _) = admin.accept().unwrap();
             BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());

@@ -26,10 +26,11 @@ impl AttemptLog {
         reason: &str,
         trace: &str,
     ) {
-        let (Assignment { task: id, name, attempt, .. }, duration) = (task, self.duration);
+        let Assignment { task: id, name, attempt, .. } = task;
+        let duration = self.duration;
         self.monitor.record_outcome(name, outcome, duration);
-        let (reason, trace) =
-            (truncate(reason, MAX_REASON_BYTES), truncate(trace, MAX_DETAILS_BYTES));
+        let reason = truncate(reason, MAX_REASON_BYTES);
+        let trace = truncate(trace, MAX_DETAILS_BYTES);
         let reason = Some(&*reason).filter(|reason| !reason.is_empty());
         // In the text format, the message and the lines below it have these values.
         let is_json = is_json_log();

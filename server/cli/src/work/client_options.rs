@@ -14,8 +14,10 @@ pub(super) fn combine(
     given: &GivenOptions,
 ) -> Result<ClientBuilder, Failure> {
     // These options only concern the application's own client.
-    (app.read_only, app.renew_session) = (None, None);
-    (app.in_flight_limit, app.unread_event_limit) = (None, None);
+    app.read_only = None;
+    app.renew_session = None;
+    app.in_flight_limit = None;
+    app.unread_event_limit = None;
     if given.contains("tls") {
         app.tls = TlsSettings::default();
     }

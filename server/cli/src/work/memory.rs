@@ -67,13 +67,15 @@ pub(super) struct MemoryMonitor {
 
 impl MemoryMonitor {
     pub(super) fn new(has_default_limit: bool, now: Instant) -> MemoryMonitor {
-        let (container, relatives) = (Container::find(), HashMap::new());
+        let container = Container::find();
+        let relatives = HashMap::new();
         MemoryMonitor { container, found_at: now, has_default_limit, relatives, measured_at: now }
     }
 
     pub(super) fn check(&mut self, pool: &mut Pool, all: &[(ChildId, ProcessIds)], now: Instant) {
         if now >= self.found_at + LIMIT_INTERVAL {
-            (self.container, self.found_at) = (Container::find(), now);
+            self.container = Container::find();
+            self.found_at = now;
             if self.has_default_limit
                 && let Some(limit) = default_limit()
             {
@@ -99,7 +101,8 @@ impl MemoryMonitor {
         }
         // Kubernetes kills every process of a container that reaches its limit.
         let Some(container) = &self.container else { return };
-        let (limit, shared) = (container.limit(), container.shared_memory());
+        let limit = container.limit();
+        let shared = container.shared_memory();
         let budget = (limit / 10 * 9).saturating_sub(private_memory(getpid()).unwrap_or(0));
         if total + self.relatives.values().sum::<u64>() + shared <= budget {
             return;
@@ -137,7 +140,8 @@ fn choose_victim(shares: &[Share], shared: u64, budget: u64) -> Option<ChildId> 
 
 /// Returns a process and its descendants.
 pub(super) fn process_tree(root: Pid) -> Vec<Pid> {
-    let (mut tree, mut index) = (vec![root], 0);
+    let mut tree = vec![root];
+    let mut index = 0;
     while let Some(&parent) = tree.get(index) {
         tree.extend(children(parent));
         index += 1;

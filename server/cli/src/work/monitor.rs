@@ -141,7 +141,8 @@ impl Observations {
     }
 
     fn export(&self) -> String {
-        let (mut exposition, status) = (Exposition::default(), &self.status);
+        let mut exposition = Exposition::default();
+        let status = &self.status;
         exposition.gauge(READY, &[], u8::from(self.check_ready().is_ok()));
         exposition.gauge(SLOTS, &[], status.usage.slots);
         exposition.gauge(BUSY, &[], status.usage.busy);

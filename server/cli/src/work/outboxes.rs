@@ -71,7 +71,8 @@ impl Outboxes {
     /// counted from then on, also while the servers are unreachable.
     pub(super) fn on_ready(&mut self, child: ChildId, app: &AppDefinition, monitor: &Monitor) {
         if self.root.is_empty() {
-            (self.root, self.tables) = (app.root.clone(), app.outboxes.clone());
+            self.root = app.root.clone();
+            self.tables = app.outboxes.clone();
             self.max_receipts = app.max_receipts;
             monitor.declare_outboxes(&self.root, &self.tables);
             for outbox in (0..self.tables.len()).filter(|_| monitor.is_enabled()) {
@@ -132,7 +133,8 @@ impl Outboxes {
                 query.due_at = now + ANSWER_TIME;
                 if let Some(&child) = self.children.iter().find(|it| !query.asked.contains(it)) {
                     query.asked.push(child);
-                    let (outbox, limit_ms) = (query.outbox, query.limit_ms);
+                    let outbox = query.outbox;
+                    let limit_ms = query.limit_ms;
                     let (query, request) = (*id, query.request.clone());
                     return (child, SupervisorMessage::Query { query, outbox, request, limit_ms });
                 }
@@ -151,7 +153,8 @@ impl Outboxes {
     fn database(&self, outbox: usize) -> Database {
         let sender = self.incoming.0.clone();
         timed_database(move |request, limit_ms| {
-            let ((answer, answered), due_at) = (oneshot::channel(), Instant::now());
+            let (answer, answered) = oneshot::channel();
+            let due_at = Instant::now();
             let asked = Vec::new();
             drop(sender.send(PendingQuery { outbox, request, limit_ms, answer, asked, due_at }));
             answered.map(Result::unwrap_or_default).boxed()

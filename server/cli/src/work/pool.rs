@@ -87,7 +87,9 @@ pub(super) enum Ending {
 impl Ending {
     /// Returns the ending of a failed attempt that has no exception and may be retried.
     fn failed(reason: &str) -> Ending {
-        let (failure, trace, error_type) = (reason.into(), String::new(), Some(String::new()));
+        let failure = reason.into();
+        let trace = String::new();
+        let error_type = Some(String::new());
         Ending::Outcome(HandlerOutcome::Failed { failure, trace, error_type, delay: None })
     }
 
@@ -306,7 +308,8 @@ impl Pool {
                     return self.kill_all();
                 }
                 tracing::info!("received another signal; returning the running tasks");
-                (*since, *deadline) = (now, now);
+                *since = now;
+                *deadline = now;
                 self.expire_grace(now);
             }
             _ => {
@@ -322,7 +325,8 @@ impl Pool {
     pub(super) fn stop(&mut self, end: PoolEnd, now: Instant) {
         match &mut self.phase {
             PoolPhase::Stopping { since, then: then @ PoolEnd::Changed, .. } => {
-                (*since, *then) = (now, end);
+                *since = now;
+                *then = end;
             }
             PoolPhase::Stopping { .. } | PoolPhase::Failed(_) => {}
             _ => {

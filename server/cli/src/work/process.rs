@@ -49,7 +49,8 @@ pub(super) fn reserve_descriptors(processes: usize) {
 /// Converts a deadline to the clock that all processes share.
 pub(super) fn to_monotonic_time(deadline: Instant) -> Duration {
     // That clock is read first, so that a pause here cannot make the deadline too late.
-    let (clock, now) = (monotonic_time(), Instant::now());
+    let clock = monotonic_time();
+    let now = Instant::now();
     (clock + deadline.saturating_duration_since(now)).saturating_sub(now - deadline)
 }
 
@@ -248,7 +249,8 @@ impl Process {
         &mut self,
         requests: &mut UnboundedReceiver<ProcessRequest>,
     ) -> Result<ChildExit, String> {
-        let (mut closed_at, mut is_closing) = (None, false);
+        let mut closed_at = None;
+        let mut is_closing = false;
         loop {
             let exit_deadline = async {
                 // The pool limits the time of a child that it has asked to exit.

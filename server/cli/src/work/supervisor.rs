@@ -95,7 +95,8 @@ impl<'a> Supervisor<'a> {
         respawn: Respawn,
         monitor: Monitor,
     ) -> Self {
-        let (now, settings) = (Instant::now(), arguments.pool_settings());
+        let now = Instant::now();
+        let settings = arguments.pool_settings();
         process::reserve_descriptors(settings.processes);
         Supervisor {
             arguments,
@@ -220,7 +221,8 @@ impl<'a> Supervisor<'a> {
         self.connecting = None;
         match opened {
             Ok(connection) => {
-                let (application, settings) = (self.arguments.name(), self.pool.settings());
+                let application = self.arguments.name();
+                let settings = self.pool.settings();
                 tracing::info!(
                     application,
                     hosts = connection.hosts(),
@@ -367,8 +369,8 @@ impl<'a> Supervisor<'a> {
                 is_running,
                 ..
             } => {
-                let (trace, delay) =
-                    (trace.unwrap_or_default(), delay_ms.map(Duration::from_millis));
+                let trace = trace.unwrap_or_default();
+                let delay = delay_ms.map(Duration::from_millis);
                 let failure = pinfold_recipes::Failure { reason, retryable };
                 let outcome = HandlerOutcome::Failed { failure, trace, error_type, delay };
                 if is_running {
@@ -472,15 +474,16 @@ impl<'a> Supervisor<'a> {
             }
             PoolCommand::CatchUp(child) => _ = handle(child).inspect(|it| it.catch_up()),
             PoolCommand::Cancel { child, run, reason, kill_in, timed_out } => {
-                let (reason, kill_in_ms) =
-                    (reason.into(), kill_in.as_millis().try_into().unwrap_or(u64::MAX));
+                let reason = reason.into();
+                let kill_in_ms = kill_in.as_millis().try_into().unwrap_or(u64::MAX);
                 let message = SupervisorMessage::Cancel { run, reason, kill_in_ms, timed_out };
                 handle(child).inspect(|it| it.send(&message));
             }
             PoolCommand::Close(child) => _ = handle(child).inspect(|it| it.close()),
             PoolCommand::Kill(child) => _ = handle(child).inspect(|it| it.kill()),
             PoolCommand::Join => {
-                let (arguments, hosts) = (self.arguments, self.spec.hosts.as_deref());
+                let arguments = self.arguments;
+                let hosts = self.spec.hosts.as_deref();
                 let open = |app| QueueConnection::open(arguments, hosts, app).boxed_local();
                 self.connecting = self.app.take().map(open);
             }

@@ -126,7 +126,8 @@ fn log_is_written_to_data_log_dir() {
     for path in ["logs", "conf", "lost+found"] {
         std::fs::create_dir_all(data.join(path)).unwrap();
     }
-    let (data_dir, file) = (data.display(), directory.path().join("zoo.cfg"));
+    let data_dir = data.display();
+    let file = directory.path().join("zoo.cfg");
     let text = format!("dataDir={data_dir}\ndataLogDir={data_dir}/logs\ntickTime=1000\n");
     std::fs::write(&file, text).unwrap();
     for round in 0..2 {
@@ -148,7 +149,8 @@ fn log_is_written_to_data_log_dir() {
 #[test]
 fn server_id_is_read_from_the_overriding_data_directory() {
     let directory = tempfile::tempdir().unwrap();
-    let (old, new) = (directory.path().join("old"), directory.path().join("new"));
+    let old = directory.path().join("old");
+    let new = directory.path().join("new");
     for (path, number) in [(&old, "1"), (&new, "2")] {
         std::fs::create_dir(path).unwrap();
         std::fs::write(path.join("myid"), number).unwrap();
@@ -239,7 +241,8 @@ fn zeroed_end_of_the_log_is_damage_after_sigkill() {
     let directory = tempfile::tempdir().unwrap();
     let mut program = start(serve(directory.path()));
     let synced = || Marked::read(&OsFileSystem, directory.path()).unwrap().synced;
-    let (mut client, before) = (RawClient::connect(program.address()), synced());
+    let mut client = RawClient::connect(program.address());
+    let before = synced();
     for number in 0..50 {
         client.create(&format!("/n{number}"), &"v".repeat(200));
     }

@@ -34,7 +34,8 @@ pub(super) fn brief(connection: &Connection) -> Value {
 
 /// Formats a connection for the `connections` command, including its session if it has one.
 pub(super) fn detailed(connection: &Connection) -> Value {
-    let (mut fields, traffic) = (brief(connection), &connection.traffic);
+    let mut fields = brief(connection);
+    let traffic = &connection.traffic;
     let latency = &traffic.latency;
     let session = json!({
         "session_id": connection.session_id(),

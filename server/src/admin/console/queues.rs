@@ -40,7 +40,8 @@ pub(super) fn queues(console: &Console, query: &Query, ids: &[Id]) -> Result<Val
     let mut combined = Chart::empty(&console.shared, chart_range(query)?);
     let mut queues = Vec::new();
     let next = tree.discover(optional(query, "after"), ROWS_PER_PAGE, |root, queue| {
-        let (summary, totals) = (queue.summary()?, queue.totals()?);
+        let summary = queue.summary()?;
+        let totals = queue.totals()?;
         let chart = console.throughput.chart(root, &totals, combined.cleared());
         let (done, dead) = chart.sums();
         queues.push(json!({ "summary": summary, "recently_done": done, "recently_dead": dead }));
@@ -58,18 +59,21 @@ pub(super) fn queue(console: &Console, query: &Query, ids: &[Id]) -> Result<Valu
         let totals = queue.totals()?;
         let states = count_states(queue, totals.waiting)?;
         let chart = console.throughput.chart(root, &totals, empty);
-        let (summary, controls) = (queue.summary()?, queue.function_controls().unwrap_or_default());
+        let summary = queue.summary()?;
+        let controls = queue.function_controls().unwrap_or_default();
         Ok(json!({ "summary": summary, "states": states, "chart": chart, "controls": controls }))
     })
 }
 
 /// Counts the unfinished tasks in each state, unless that would take too many reads.
 fn count_states(queue: &Inspector<'_>, waiting: u32) -> Result<Option<Value>, Error> {
-    let (mut count, mut budget) = (queue.start_count()?, READS_PER_COUNT);
+    let mut count = queue.start_count()?;
+    let mut budget = READS_PER_COUNT;
     if waiting as usize > budget || !queue.continue_count(&mut count, &mut budget)? {
         return Ok(None);
     }
-    let (backlog, load) = (queue.backlog(&count)?, queue.load()?);
+    let backlog = queue.backlog(&count)?;
+    let load = queue.load()?;
     Ok(Some(json!({
         "due": backlog.due + backlog.paused + load.offered + load.orphaned,
         "delayed": backlog.delayed,

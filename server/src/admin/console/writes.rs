@@ -130,7 +130,8 @@ pub(super) async fn write(
         .map_err(bad_request)?;
     ops.iter().try_for_each(|op| user.check_path(shared, op.path()))?;
     check_writable(shared)?;
-    let (auth, limit) = (Arc::new(user.ids.clone()), &shared.data_limit);
+    let auth = Arc::new(user.ids.clone());
+    let limit = &shared.data_limit;
     let Ok(reserved) =
         limit.admit(&ops, &auth, body.len(), shared.clock.now_ms(), || shared.state())
     else {

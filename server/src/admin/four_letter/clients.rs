@@ -45,7 +45,8 @@ pub(in crate::admin) fn interest_ops(connection: &Connection) -> u8 {
 }
 
 fn brief(connection: &Connection) -> String {
-    let (traffic, interest) = (&connection.traffic, interest_ops(connection));
+    let traffic = &connection.traffic;
+    let interest = interest_ops(connection);
     format!(
         " {}[{interest}](queued={},recved={},sent={}",
         address(connection.peer),
@@ -56,7 +57,8 @@ fn brief(connection: &Connection) -> String {
 }
 
 fn details(connection: &Connection) -> String {
-    let (traffic, session) = (&connection.traffic, connection.session_id());
+    let traffic = &connection.traffic;
+    let session = connection.session_id();
     if session == 0 {
         return String::new();
     }

@@ -41,7 +41,8 @@ pub(super) async fn dump(shared: &Shared) -> String {
                 expiry.now_ms - age_ms + timeout.as_millis() as i64
             }
         };
-        let (peer, session) = (clients::address(connection.peer), connection.session_id());
+        let peer = clients::address(connection.peer);
+        let session = connection.session_id();
         (expires_ms, format!("ip: {peer} sessionId: {session:#x}"))
     });
     expiry.write_sets(&mut text, expiries);

@@ -85,7 +85,8 @@ impl QueueMetrics {
 
     /// Returns the metrics of all queues. This must run on a blocking thread.
     pub(super) fn export(&self) -> Exposition {
-        let (mut exposition, mut budget) = (Exposition::default(), READS_PER_SCRAPE);
+        let mut exposition = Exposition::default();
+        let mut budget = READS_PER_SCRAPE;
         let (roots, is_truncated) = self.roots();
         for root in roots {
             // The queue may have been deleted since it was found.
@@ -111,7 +112,9 @@ impl QueueMetrics {
         queue: &Inspector<'_>,
         budget: &mut usize,
     ) -> Result<(), Error> {
-        let (labels, load, totals) = ([("queue", root)], queue.load()?, queue.totals()?);
+        let labels = [("queue", root)];
+        let load = queue.load()?;
+        let totals = queue.totals()?;
         let (done, dead) = self.finished(root, &totals);
         exposition.counter(COMPLETIONS, &labels, done);
         exposition.counter(FAILURES, &labels, dead);
@@ -165,7 +168,8 @@ impl QueueMetrics {
     /// Counts the backlogs and surveys the queues, in rounds, until the future is dropped.
     pub(super) async fn run_rounds(self: &Arc<Self>) {
         loop {
-            let (started, metrics) = (Instant::now(), self.clone());
+            let started = Instant::now();
+            let metrics = self.clone();
             let rounds = self.shared.environment.offload(move || metrics.start_rounds()).await;
             for Round { root, count, survey } in rounds.unwrap_or_default() {
                 let step: Step<_> = |queue, count, budget| queue.continue_count(count, budget);
@@ -210,7 +214,9 @@ impl QueueMetrics {
         step: Step<T>,
     ) -> Option<T> {
         loop {
-            let (metrics, root, mut budget) = (self.clone(), root.to_owned(), READS_PER_STEP);
+            let metrics = self.clone();
+            let root = root.to_owned();
+            let mut budget = READS_PER_STEP;
             let progress = self.shared.environment.offload(move || {
                 let is_complete = metrics.inspect(&root, |it| step(it, &mut pass, &mut budget));
                 Some((is_complete.ok()?, pass))
@@ -225,7 +231,8 @@ impl QueueMetrics {
     /// Returns the roots of the exported queues in sorted order, and whether there are others. A
     /// server that is not serving has none, because its tree may be far behind.
     fn roots(&self) -> (Vec<String>, bool) {
-        let (mut roots, mut is_truncated) = (Vec::new(), false);
+        let mut roots = Vec::new();
+        let mut is_truncated = false;
         if is_serving(self.shared.mode()) {
             let limit = self.shared.settings.metrics_queues;
             let tree = CallerTree { shared: &self.shared, ids: &[Id::new(SUPER_SCHEME, "")] };

@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn backlog_keeps_its_order_and_wastes_little_memory() {
-        let (mut chunks, mut expected) = (Chunks::default(), Vec::new());
+        let mut chunks = Chunks::default();
+        let mut expected = Vec::new();
         for number in 0..10_000_u32 {
             let frame = number.to_be_bytes().repeat(250);
             chunks.tail().extend_from_slice(&frame);

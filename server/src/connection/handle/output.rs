@@ -125,7 +125,9 @@ impl Buffer {
 
     /// Discards all output. The chunk in flight is freed shortly, so it stops counting too.
     fn close(&mut self) {
-        (self.is_closed, self.bytes, self.in_flight) = (true, Chunks::default(), 0);
+        self.is_closed = true;
+        self.bytes = Chunks::default();
+        self.in_flight = 0;
         self.update_charge();
     }
 
@@ -213,7 +215,8 @@ impl Connection {
         }
         write(&mut output);
         output.update_charge();
-        let (unread, limit) = (output.bytes.len(), output.limit);
+        let unread = output.bytes.len();
+        let limit = output.limit;
         drop(output);
         if unread > limit {
             tracing::warn!(
@@ -385,7 +388,8 @@ mod tests {
 
     #[tokio::test]
     async fn unwritten_output_is_left_to_the_task_in_order() {
-        let (connection, (server_end, mut client_end)) = (connection(), duplex(4));
+        let connection = connection();
+        let (server_end, mut client_end) = duplex(4);
         let controls = Arc::default();
         connection.open_output(Sink { socket: Box::new(server_end), controls });
         connection.append_event(b"ab");
@@ -408,7 +412,8 @@ mod tests {
 
     #[test]
     fn socket_returned_after_close_is_dropped() {
-        let (connection, (server_end, client_end)) = (connection(), duplex(4));
+        let connection = connection();
+        let (server_end, client_end) = duplex(4);
         connection.open_output(Sink { socket: Box::new(server_end), controls: Arc::default() });
         connection.append_last(|out| out.extend_from_slice(b"x"));
         let taken = connection.take_output().expect("final output");

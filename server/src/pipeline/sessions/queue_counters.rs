@@ -27,7 +27,8 @@ impl Pipeline {
     /// leader may call this.
     pub(in crate::pipeline) fn widen_queue_counters(&mut self) {
         let time_ms = self.time_ms();
-        let (state, counters) = (self.shared.state(), &mut self.sessions.counters);
+        let state = self.shared.state();
+        let counters = &mut self.sessions.counters;
         let after = std::mem::take(&mut counters.position);
         let roots: Vec<_> = state.queue_candidates_after(&after).take(QUEUES_PER_CHECK).collect();
         if let Some(last) = roots.get(QUEUES_PER_CHECK - 1) {

@@ -54,7 +54,8 @@ impl AsyncWrite for RecordPerFrame {
     ) -> Poll<io::Result<usize>> {
         let RecordPerFrame { stream, remaining } = self.get_mut();
         ready!(Pin::new(&mut *stream).poll_flush(context))?;
-        let (mut writer, mut rest) = (stream.get_mut().1.writer(), bytes);
+        let mut writer = stream.get_mut().1.writer();
+        let mut rest = bytes;
         for _ in 0..MAX_FRAMES {
             if *remaining == 0 {
                 let length = |prefix: &[u8; 4]| u32::from_be_bytes(*prefix).saturating_add(4);
@@ -62,7 +63,8 @@ impl AsyncWrite for RecordPerFrame {
             }
             // Each call encrypts its bytes at once. It accepts none if the send buffer is full.
             let count = writer.write(&rest[..rest.len().min(*remaining)])?;
-            (*remaining, rest) = (*remaining - count, &rest[count..]);
+            *remaining = *remaining - count;
+            rest = &rest[count..];
             if count == 0 || rest.is_empty() {
                 break;
             }

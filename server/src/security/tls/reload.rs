@@ -168,7 +168,8 @@ fn now() -> Duration {
 }
 
 fn stamps(settings: &Settings) -> Stamps {
-    let (keys, trust) = (&settings.key_store, &settings.trust_store);
+    let keys = &settings.key_store;
+    let trust = &settings.trust_store;
     let key = keys.location.as_deref().map(separate_key);
     [&keys.location, &key, &keys.password_path, &trust.location, &trust.password_path].map(|path| {
         let metadata = std::fs::metadata(path.as_ref()?).ok()?;
@@ -185,11 +186,13 @@ mod tests {
     #[test]
     fn certificate_is_only_used_within_its_validity_period() {
         const YEAR: Duration = Duration::from_secs(365 * 86_400);
-        let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("CA"));
+        let dir = tempfile::tempdir().unwrap();
+        let authority = Authority::new("CA");
         let install = |text: &str| write(dir.path(), "server.pem", text);
         let mut settings = Settings::default();
         let location = install(&authority.issue("first").pem());
-        (settings.reload, settings.key_store.location) = (true, Some(location));
+        settings.reload = true;
+        settings.key_store.location = Some(location);
         let reloading = Reloading::open(&settings, |_, identity| Ok(identity.cert)).unwrap();
         let first = reloading.get();
 
@@ -204,11 +207,13 @@ mod tests {
 
     #[test]
     fn separate_key_that_arrives_late_is_loaded() {
-        let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("CA"));
+        let dir = tempfile::tempdir().unwrap();
+        let authority = Authority::new("CA");
         let [first, second] = ["first", "second"].map(|name| authority.issue(name));
         let mut settings = Settings::default();
         let location = write(dir.path(), "tls.crt", &first.certificate);
-        (settings.reload, settings.key_store.location) = (true, Some(location));
+        settings.reload = true;
+        settings.key_store.location = Some(location);
         let open = || Reloading::open(&settings, |_, identity| Ok(identity.cert));
         let error = open().unwrap_err().to_string();
         assert!(error.contains("tls.key") && error.contains("`cat "), "{error}");

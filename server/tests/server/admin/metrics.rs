@@ -245,7 +245,8 @@ async fn restore_restarts_the_counters_of_a_queue() {
 async fn disks_and_renewed_certificates_are_measured() {
     const EXPIRY: &str =
         "pinfold_certificate_expiry_timestamp_seconds{port=\"client\",position=\"1\"}";
-    let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("CA"));
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new("CA");
     let store = write(dir.path(), "server.pem", &authority.issue_expired("old").pem());
     let (server, _client) = serve(&[
         ("client.portUnification", "true"),

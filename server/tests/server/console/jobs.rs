@@ -13,7 +13,8 @@ fn id(number: usize) -> String {
 
 /// Stores the record of a job under the parent znode `place` of the queue `/jobs`.
 async fn store(client: &Client, place: &str, number: usize, head: Value, payload: &str) {
-    let (path, data) = (format!("/jobs/{place}/{}", id(number)), format!("{head}\n{payload}"));
+    let path = format!("/jobs/{place}/{}", id(number));
+    let data = format!("{head}\n{payload}");
     client
         .create(&path, data, CreateMode::Persistent, &client.options().default_acl)
         .await
@@ -48,7 +49,8 @@ async fn counts_searches_and_workflows_omit_jobs_that_the_caller_may_not_read() 
     store(&anyone, "tasks", 2, json!({ "attempt": 1, "needs": [after(1)] }), "").await;
     store(&ann, "tasks", 3, json!({ "attempt": 1, "needs": ["classified()", after(2)] }), "").await;
 
-    let (workflow, roots) = (format!("workflow?id={}", id(2)), format!("workflows?id={}", id(2)));
+    let workflow = format!("workflow?id={}", id(2));
+    let roots = format!("workflows?id={}", id(2));
     for route in ["overview?", "jobs?", &workflow, &roots] {
         let shown = |user| read(&server, user, &format!("{route}&path=/jobs")).to_string();
         // The owner reads first, so that a cache would hold her results.
@@ -83,8 +85,10 @@ async fn failures_are_grouped_by_task_error_and_message() {
 
     let overview = read(&server, None, "overview?path=/jobs");
     assert_eq!(overview["tasks"][0]["counts"], json!({ "delayed": 2, "failed": 3 }));
-    let (charge, mail) = (&overview["failures"][0], &overview["failures"][1]);
-    let (timeouts, declines) = (&charge["messages"][0], &charge["messages"][1]);
+    let charge = &overview["failures"][0];
+    let mail = &overview["failures"][1];
+    let timeouts = &charge["messages"][0];
+    let declines = &charge["messages"][1];
     assert_eq!(timeouts["counts"], json!({ "delayed": 1, "failed": 1 }), "job 21 has been retried");
     let latest = json!({
         "pattern": "Error: card … declined", "counts": { "failed": 2 },

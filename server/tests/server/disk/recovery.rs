@@ -115,7 +115,8 @@ fn restored_copy_never_contacts_the_old_members() {
     let old_member = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     old_member.set_nonblocking(true).unwrap();
     let state = old_state(old_member.local_addr().unwrap().port(), 4000);
-    let (current, released) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let current = tempfile::tempdir().unwrap();
+    let released = tempfile::tempdir().unwrap();
     adopt(claim(current.path()), 1, &state).unwrap();
     restore_like_10b8943(released.path(), &state);
     for directory in [&current, &released] {
@@ -144,7 +145,8 @@ fn sessions_and_observers_survive_a_restart_during_the_wait() {
     ensemble.start(0);
     ensemble.start(1);
     let mut request = wire::handshake(10_000);
-    (request.session_id, request.password) = (SESSION, Some(PASSWORD.to_vec().into()));
+    request.session_id = SESSION;
+    request.password = Some(PASSWORD.to_vec().into());
     assert_eq!(ensemble.open(0, &request).id(), SESSION);
     wait_until("the observer serves", || {
         ask(&ensemble.address(2), "srvr").contains("Mode: observer")
@@ -169,7 +171,8 @@ fn separately_restored_servers_never_mix() {
 
 #[test]
 fn zxids_grow_when_the_same_state_is_restored_again() {
-    let (state, mut highest) = (old_state(free_port(), 4000), 1000 << 32);
+    let state = old_state(free_port(), 4000);
+    let mut highest = 1000 << 32;
     for _ in 0..3 {
         let directory = tempfile::tempdir().unwrap();
         adopt(claim(directory.path()), 1, &state).unwrap();
@@ -248,7 +251,9 @@ fn cluster_of(directory: &Path) -> String {
 fn state_with_old_queue() -> StateMachine {
     let mut state = old_state(free_port(), 4000);
     for path in ["/q", "/q/tasks", "/q/assign", "/q/results", "/q/dead"] {
-        let (path, acl, kind) = (path.to_owned(), Acl::open_unsafe(), CreateKind::Plain);
+        let path = path.to_owned();
+        let acl = Acl::open_unsafe();
+        let kind = CreateKind::Plain;
         let create = Op::Create { path, data: None, acl, flags: 0, kind };
         state.apply(&Entry::internal(1, SESSION, Body::Request(create)));
     }

@@ -27,7 +27,8 @@ pub(super) fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
 }
 
 pub(super) fn flip(path: &Path, offset: u64) {
-    let (file, mut byte) = (fs::File::options().read(true).write(true).open(path).unwrap(), [0]);
+    let file = fs::File::options().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
     file.read_exact_at(&mut byte, offset).unwrap();
     file.write_all_at(&[byte[0] ^ 2], offset).unwrap();
 }
@@ -114,7 +115,8 @@ fn member_repairs_each_kind_of_file_at_startup() {
 #[test]
 fn damaged_member_keeps_its_files_until_the_others_have_a_leader() {
     let (mut ensemble, [leader, damaged, behind]) = ensemble("");
-    let (dir, address) = (ensemble.folders[damaged].path().to_owned(), ensemble.address(damaged));
+    let dir = ensemble.folders[damaged].path().to_owned();
+    let address = ensemble.address(damaged);
     ensemble.stop(behind);
     ensemble.connect(leader).create("/late", "");
     ensemble.stop(damaged);
@@ -171,7 +173,8 @@ fn running_server_rewrites_deleted_files_from_memory() {
     }
     assert_eq!(fs::read_to_string(dir.path().join("myid")).unwrap(), "1\n");
     for damaged in [&b""[..], b"\0\0\0\0", b"\xff\n"] {
-        let (path, temporary) = (dir.path().join("myid"), dir.path().join("myid.new"));
+        let path = dir.path().join("myid");
+        let temporary = dir.path().join("myid.new");
         fs::write(&temporary, damaged).and_then(|()| fs::rename(&temporary, &path)).unwrap();
         wait_until("myid is rewritten", || fs::read(&path).is_ok_and(|id| id == b"1\n"));
     }
@@ -207,8 +210,8 @@ fn server_keeps_the_last_copy_in_memory_until_the_disk_has_room() {
 #[test]
 fn repair_at_startup_tries_again_on_a_full_disk() {
     let (mut ensemble, [_, follower, _]) = ensemble("");
-    let (dir, control) =
-        (ensemble.folders[follower].path().to_owned(), tempfile::tempdir().unwrap());
+    let dir = ensemble.folders[follower].path().to_owned();
+    let control = tempfile::tempdir().unwrap();
     let faults = control.path().join("faults");
     ensemble.stop(follower);
     ensemble.texts[follower].push_str(&format!("pinfold.diskFaults={}\n", faults.display()));

@@ -155,8 +155,10 @@ fn every_kind_of_watch_fires_for_the_znodes_that_a_restore_changed() {
         SetWatches2 { persistent: paths(&["/a", "/a/changed", "/a/same"]), ..none.clone() };
     let recursive =
         SetWatches2 { persistent_recursive: paths(&["/"]), data: paths(&["/a/changed"]), ..none };
-    let (added, again) = ((NodeDeleted, "/a/added"), "/a/again");
-    let (changed, deleted) = ((NodeDataChanged, "/a/changed"), (NodeCreated, "/a/deleted"));
+    let added = (NodeDeleted, "/a/added");
+    let again = "/a/again";
+    let changed = (NodeDataChanged, "/a/changed");
+    let deleted = (NodeCreated, "/a/deleted");
     let children = (NodeChildrenChanged, "/a");
     for index in 0..3 {
         let missed = |watches| missed_events(&client, &ensemble.address(index), watches);
@@ -197,8 +199,10 @@ fn every_watch_fires_if_a_client_has_missed_two_restores() {
 
 #[test]
 fn restore_onto_a_new_server_raises_tokens_and_reopens_no_session() {
-    let (old_dir, new_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (old, new) = (serve(old_dir.path(), &[]), serve(new_dir.path(), &[]));
+    let old_dir = tempfile::tempdir().unwrap();
+    let new_dir = tempfile::tempdir().unwrap();
+    let old = serve(old_dir.path(), &[]);
+    let new = serve(new_dir.path(), &[]);
     let mut client = RawClient::connect(&old.address());
     client.create_mode("/lock", 1);
     let saved = snapshot(old.admin_address().unwrap());
@@ -248,11 +252,13 @@ fn rejected_snapshot_and_restore_requests_change_nothing() {
 fn restore_expires_lock_holders_and_issues_no_sequence_number_again() {
     let dir = tempfile::tempdir().unwrap();
     let server = serve(dir.path(), &[(RATE_LIMIT, "0")]);
-    let (address, admin) = (server.address(), server.admin_address().unwrap());
+    let address = server.address();
+    let admin = server.admin_address().unwrap();
     let [mut releases, mut acquires] = [(); 2].map(|()| RawClient::connect(&address));
     releases.create("/jobs", "");
     releases.create_mode("/released", 1);
-    let (saved, stat) = (snapshot(admin), releases.stat("/jobs"));
+    let saved = snapshot(admin);
+    let stat = releases.stat("/jobs");
     releases.delete("/released");
     acquires.create_mode("/acquired", 1);
     let mut last = acquires.create_mode("/jobs/n-", 2);

@@ -40,7 +40,8 @@ fn running_server_stops_and_changes_nothing_if_a_directory_is_replaced() {
             let server = start(&own);
             RawClient::connect(&server.address()).create("/own", "");
 
-            let (path, hidden) = (own.join(name), root.path().join("hidden"));
+            let path = own.join(name);
+            let hidden = root.path().join("hidden");
             let source = root.path().join(replacement).join(name);
             let before: Vec<_> = contents(&source).into_values().collect();
             fs::rename(&path, &hidden).and_then(|()| fs::rename(&source, &path)).unwrap();
@@ -146,7 +147,8 @@ fn member_does_not_repair_a_log_volume_that_is_absent_or_foreign() {
 #[test]
 fn member_that_waits_for_a_repair_notices_that_its_files_are_back() {
     let (mut ensemble, _) = ensemble("");
-    let (segment, address) = (ensemble.folders[0].path().join(SEGMENT), ensemble.address(0));
+    let segment = ensemble.folders[0].path().join(SEGMENT);
+    let address = ensemble.address(0);
     (0..3).for_each(|index| ensemble.stop(index));
     let intact = fs::read(&segment).unwrap();
     truncate(&segment, 700);

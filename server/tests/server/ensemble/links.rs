@@ -27,12 +27,14 @@ impl Relayed {
 
     fn with_election_timeout(ms: u32) -> Relayed {
         let settings = &format!("pinfold.electionTimeoutMs={ms}\nmaxSessionTimeout=60000\n");
-        let (mut ensemble, mut links) = (Ensemble::prepared(3, 0, settings), BTreeMap::new());
+        let mut ensemble = Ensemble::prepared(3, 0, settings);
+        let mut links = BTreeMap::new();
         for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
             let address =
                 ensemble.config(to).ensemble.member(to as u64 + 1).unwrap().peer_address();
             let relay = Relay::unframed(&address).unwrap();
-            let (direct, relayed) = (format!("={address}:"), format!("={}:", relay.address()));
+            let direct = format!("={address}:");
+            let relayed = format!("={}:", relay.address());
             ensemble.texts[from] = ensemble.texts[from].replace(&direct, &relayed);
             links.insert((from, to), relay);
         }
@@ -73,7 +75,8 @@ fn unheard_follower_stops_answering_before_its_session_expires() {
 fn connection_waits_for_a_lapsed_lease_as_long_as_its_session_allows() {
     let relayed = Relayed::start();
     let connect = |timeout_ms| relayed.ensemble.open(relayed.follower, &handshake(timeout_ms));
-    let (mut patient, mut impatient) = (connect(60_000), connect(2000));
+    let mut patient = connect(60_000);
+    let mut impatient = connect(2000);
     relayed.uplink().silence();
     loop {
         let (_, request) = impatient.encode(OpCode::Exists, &read("/"));
@@ -119,7 +122,8 @@ fn small_write_does_not_wait_for_all_forwarded_bulk_writes() {
     const WRITES: i32 = 12;
     let relayed = Relayed::start();
     let connect = || relayed.ensemble.open(relayed.follower, &handshake(60_000));
-    let (mut bulk, mut other) = (connect(), connect());
+    let mut bulk = connect();
+    let mut other = connect();
     bulk.create("/bulk", "");
     relayed.uplink().set_rate(Some(2_000_000));
     for _ in 0..WRITES {
@@ -138,7 +142,8 @@ fn follower_whose_writes_do_not_reach_the_leader_disconnects_its_clients() {
     // The follower waits for 20 election timeouts, twice.
     let relayed = Relayed::with_election_timeout(500);
     let connect = || relayed.ensemble.open(relayed.follower, &handshake(60_000));
-    let (mut writer, mut bystander) = (connect(), connect());
+    let mut writer = connect();
+    let mut bystander = connect();
     writer.create("/value", "");
     // The limit applies to each connection, so small frames still pass on the other one.
     relayed.uplink().set_rate(Some(10_000));

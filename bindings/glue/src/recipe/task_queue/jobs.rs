@@ -24,7 +24,8 @@ pub(super) async fn run(
             return Ok(found.as_ref().map_or(Value::Null, counts));
         }
         "cancel_workflow" => {
-            let (task, reason) = (task_id(&call.text("task"))?, call.text("reason"));
+            let task = task_id(&call.text("task"))?;
+            let reason = call.text("reason");
             return Ok(Value::Bool(queue.cancel_workflow(&task, &reason).await?));
         }
         _ => {}
@@ -44,7 +45,8 @@ pub(super) async fn run(
 }
 
 pub(in crate::recipe) fn filter(call: &mut RecipeCall) -> Result<JobFilter, Error> {
-    let (state, after) = (call.text("state"), call.text("after"));
+    let state = call.text("state");
+    let after = call.text("after");
     Ok(JobFilter {
         state: (!state.is_empty()).then(|| state.parse()).transpose()?,
         names: call.strings("names"),
@@ -61,7 +63,8 @@ pub(in crate::recipe) fn counts(counts: &impl Serialize) -> Value {
 /// Waits for a report other than the one that the caller has seen. An App's stream of progress is a
 /// series of these calls, so it holds no handle and buffers nothing between them.
 async fn next_progress(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value, Error> {
-    let (mut reports, after) = (queue.progress(&task_id(&call.text("task"))?), call.text("after"));
+    let mut reports = queue.progress(&task_id(&call.text("task"))?);
+    let after = call.text("after");
     while let Some(report) = reports.next().await {
         let TaskProgress { attempt, at_ms, data, .. } = report?;
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(&data);

@@ -62,7 +62,8 @@ impl Recipes {
         match verb {
             "relay" => self.start_relay(ticket, call),
             "relay_next" => {
-                let (handle, answer) = (call.handle(), call.text("answer"));
+                let handle = call.handle();
+                let answer = call.text("answer");
                 let relay = self.find::<HostedRelay>(handle)?;
                 let query = relay.wait(handle, async |relay| relay.exchange(answer).await).await;
                 Ok(query.ok().flatten().map_or(Value::Null, Value::Task))
@@ -72,7 +73,8 @@ impl Recipes {
     }
 
     fn start_relay(&self, ticket: u64, mut call: RecipeCall) -> Result<Value, Error> {
-        let (queue, ids) = (self.task_queue(&mut call), call.strings("ids"));
+        let queue = self.task_queue(&mut call);
+        let ids = call.strings("ids");
         if ids.len() > MAX_RELAYED_ROWS {
             let message = format!("ids has {} entries, the limit is {MAX_RELAYED_ROWS}", ids.len());
             return Err(Error::invalid_argument(message));

@@ -34,7 +34,8 @@ pub(super) struct Subscription {
 
 impl Subscription {
     pub(super) fn new(source: Source, inbox: Arc<Inbox>, handle: u64) -> Subscription {
-        let (source, limit) = (Mutex::new((source, 0)), watch::Sender::new(None));
+        let source = Mutex::new((source, 0));
+        let limit = watch::Sender::new(None);
         Subscription { source, limit, inbox, handle }
     }
 

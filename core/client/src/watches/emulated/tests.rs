@@ -110,12 +110,14 @@ const PATHS: [&str; 7] = ["/t", "/t/a", "/t/a/x", "/t/a/x/y", "/t/b", "/t-b", "/
 #[test]
 fn reading_after_each_event_converges_on_the_server_state() {
     for seed in 0..2_000 {
-        let (mut random, mut server) = (Random(seed), Server::default());
+        let mut random = Random(seed);
+        let mut server = Server::default();
         server.nodes.insert("/".to_owned(), Stat::default());
         (0..random.below(20)).for_each(|_| {
             server.change(PATHS[random.below(7) as usize], random.below(3) == 0);
         });
-        let (mut emulated, mut copy) = (EmulatedWatches::default(), BTreeMap::new());
+        let mut emulated = EmulatedWatches::default();
+        let mut copy = BTreeMap::new();
         let mode = AddWatchMode::PersistentRecursive;
         assert!(emulated.add(mode, &"/t".into()));
         let mut changes = 40;
@@ -160,7 +162,8 @@ fn reading_after_each_event_converges_on_the_server_state() {
 /// Applies `changes` one at a time and returns the resulting events. All probes finish before the
 /// next change is applied.
 fn events_for(mode: AddWatchMode, changes: &[(&str, bool)]) -> Vec<String> {
-    let (mut server, mut emulated) = (Server::default(), EmulatedWatches::default());
+    let mut server = Server::default();
+    let mut emulated = EmulatedWatches::default();
     server.nodes.insert("/".to_owned(), Stat::default());
     assert!(emulated.add(mode, &"/t".into()));
     let mut events = Vec::new();

@@ -72,7 +72,8 @@ impl Template {
     /// Returns the errors of [`Template::jobs`]. Also returns `INVALID_ARGUMENT` if different calls
     /// have one key, unless the SDK keeps the first of them.
     pub fn batch(&self, calls: &Calls) -> Result<JobBatch, Error> {
-        let (dialect, task) = (self.0.dialect, || self.0.dialect.task(&self.0.name));
+        let dialect = self.0.dialect;
+        let task = || self.0.dialect.task(&self.0.name);
         let has_constant_key = self.0.given.is_set("key") && !self.0.given.is_function("key");
         if calls.is_many && has_constant_key && !dialect.keeps_first {
             let problem = "submit_many needs a function as key, not a string";
@@ -83,7 +84,8 @@ impl Template {
             && !self.0.given.is_set("replace")
             && let Err(error) = check_distinct_keys(&jobs)
         {
-            let (method, problem) = (dialect.option("submit_many"), error.message());
+            let method = dialect.option("submit_many");
+            let problem = error.message();
             let warning = format!(
                 "{}: {method} discards all but the first call with a key: {problem}",
                 task()
@@ -146,14 +148,17 @@ impl SubmitOnce {
         let other = if language == Language::Python { Language::Node } else { Language::Python };
         let mut names = Vec::new();
         for (index, (payload, options)) in template.jobs(calls)?.into_iter().enumerate() {
-            let (key, payload) = (options.key.as_deref(), String::from_utf8_lossy(&payload));
+            let key = options.key.as_deref();
+            let payload = String::from_utf8_lossy(&payload);
             let take = |receipts: &mut CallReceipts, language| {
                 let none = if language == Language::Node { "{}" } else { "" };
                 let inputs = canonical(calls.inputs.get(index).map_or(none, |it| it), language);
-                let (name, payload) = (&template.0.name, canonical(&payload, language));
+                let name = &template.0.name;
+                let payload = canonical(&payload, language);
                 receipts.take(name, key.unwrap_or(""), payload.as_bytes(), &inputs, &options.after)
             };
-            let (own, foreign) = (take(&mut self.own, language), take(&mut self.foreign, other));
+            let own = take(&mut self.own, language);
+            let foreign = take(&mut self.foreign, other);
             names.push(format!("{own} {foreign}"));
         }
         Ok(names)
@@ -183,7 +188,8 @@ fn with_inputs(options: TaskOptions, object: &str) -> Result<TaskOptions, Error>
     let id = |job: &str| {
         TaskId::parse(job).ok_or_else(|| invalid_argument(format!("invalid job ID {job:?}")))
     };
-    let (mut outputs, mut outcomes) = (Vec::new(), Vec::new());
+    let mut outputs = Vec::new();
+    let mut outcomes = Vec::new();
     for (pointer, input) in parse::<rustc_hash::FxHashMap<String, Input>>("inputs", object)? {
         match input {
             Input::Output(job) => outputs.push((pointer, id(&job)?)),

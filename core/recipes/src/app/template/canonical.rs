@@ -59,7 +59,8 @@ fn rank(key: &[u16], language: Language) -> (u32, Vec<u32>) {
 }
 
 fn unquote(string: &str) -> Vec<u16> {
-    let (mut units, mut chars) = (Vec::new(), string.chars());
+    let mut units = Vec::new();
+    let mut chars = string.chars();
     let _quotes = (chars.next(), chars.next_back());
     while let Some(mut c) = chars.next() {
         if c == '\\' {

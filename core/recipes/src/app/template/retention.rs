@@ -42,7 +42,8 @@ impl Retention {
         };
         let periods =
             [period("keep_results_ms", "results")?, period("keep_failed_ms", "failed jobs")?];
-        let (low, high) = (dialect.counts.start(), dialect.counts.end());
+        let low = dialect.counts.start();
+        let high = dialect.counts.end();
         let count = |name| match given.get(name).filter(|count| !count.is_null()) {
             Some(count) if count.as_i64().is_none_or(|count| !dialect.counts.contains(&count)) => {
                 Err(invalid(name, format!("is {count}, but must be between {low} and {high}")))

@@ -103,7 +103,8 @@ impl Template {
             given.is_set(option) && (is_new || (given.is_function(option) && self.0.has_own_key))
         };
         if let Some(option) = SINGLE_USE.into_iter().find(is_own) {
-            let (name, option) = (&schedule.name, dialect.option(option));
+            let name = &schedule.name;
+            let option = dialect.option(option);
             let problem = format!("the jobs of a schedule cannot have {option}");
             return Err(invalid_argument(format!("schedule {name:?}: {problem}")));
         }
@@ -116,7 +117,8 @@ impl Template {
     }
 
     fn check_schedule(&self, schedule: GivenSchedule) -> Result<Declaration, Error> {
-        let (every, template) = (self.0.dialect.option("every_ms"), self.recurring());
+        let every = self.0.dialect.option("every_ms");
+        let template = self.recurring();
         let has_zone = schedule.zone.as_ref().is_some_and(|zone| !zone.is_empty());
         let problem = match (schedule.cron.as_deref(), schedule.every_ms) {
             (None, None) | (Some(_), Some(_)) => {
@@ -140,7 +142,8 @@ impl Template {
 
 impl Declaration {
     fn definition(&self, is_declared: bool) -> Result<Value, Error> {
-        let (template, mut definition) = (self.template.resolve(), json!(self.schedule));
+        let template = self.template.resolve();
+        let mut definition = json!(self.schedule);
         let Definition { name, aliases, options, .. } = &*template.0;
         let options = template.with_keys(options.clone()?, &self.schedule.keys)?;
         definition["task"] = name.as_str().into();

@@ -40,7 +40,8 @@ impl HeadReader {
         let path = |index: usize| format!("{parent}/{}", names[index]);
         let mut unread: Vec<_> = (0..names.len()).collect();
         unread.sort_unstable_by_key(|index| names[*index]);
-        let (mut unread, mut reads) = (&unread[..], Vec::with_capacity(names.len()));
+        let mut unread = &unread[..];
+        let mut reads = Vec::with_capacity(names.len());
         while let Some((first, last)) = unread.first().zip(unread.last())
             && !self.reads_payloads()
         {

@@ -325,7 +325,8 @@ impl Pacer {
     /// Sends one request for the first reads of a lane.
     fn send_reads(&mut self, reads: &mut VecDeque<Read>) {
         let room = self.window.room(self.bytes_in_flight).min(BATCH_BYTES);
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while batch.len() < self.batch_len()
             && let Some(size) = reads.front().and_then(|read| read.bytes)
             && (batch.is_empty() || bytes + size <= room)

@@ -59,14 +59,15 @@ impl ClaimAttempt {
         ready: &Ready,
     ) -> impl Future<Output = Result<ClaimOutcome, Error>> + Send + use<> {
         let path = self.layout.assignment(&self.worker, &self.task);
-        let (head, payload) =
-            (assigned_head(&ready.head, now(&self.client)), ready.payload.clone());
+        let head = assigned_head(&ready.head, now(&self.client));
+        let payload = ready.payload.clone();
         let mut ops = vec![
             MultiOp::Check { path: self.layout.worker(&self.worker), version: -1 },
             MultiOp::Delete { path: self.layout.task(&self.task), version: ready.version },
         ];
         ops.extend(creator.assignment_ops(path.clone(), &head, &payload));
-        let (is_paced, written) = (bulk::is_paced(&ops), bulk::multi(&self.client, ops));
+        let is_paced = bulk::is_paced(&ops);
+        let written = bulk::multi(&self.client, ops);
         // The reads would overtake a write that waits for room.
         let verified = (!is_paced).then(|| self.verify(&path));
         async move {

@@ -84,7 +84,8 @@ async fn enforce_deadlines(
     (settled, lost): (Arc<AtomicBool>, Arc<AtomicBool>),
     mut heartbeats: watch::Receiver<()>,
 ) {
-    let (task, mut deadlines) = (&held_task.task, Deadlines::default());
+    let task = &held_task.task;
+    let mut deadlines = Deadlines::default();
     let limits = held_task.head.options.limits.into();
     deadlines.start(task, &held_task.worker, limits, Duration::ZERO, Instant::now());
     while let Some(at) = deadlines.next_timer() {
@@ -128,7 +129,8 @@ impl Claim {
         in_transit: InTransit,
     ) -> Claim {
         let (heartbeats, receiver) = watch::channel(());
-        let (settled, lost) = (Arc::default(), Arc::default());
+        let settled = Arc::default();
+        let lost = Arc::default();
         let flags = (Arc::clone(&settled), Arc::clone(&lost));
         tokio::spawn(enforce_deadlines(client.clone(), held_task.clone(), flags, receiver));
         Claim {
@@ -404,8 +406,10 @@ impl Drop for Claim {
     fn drop(&mut self) {
         let Some(settlement) = self.drop_settlement() else { return };
         self.ticket.record(&settlement);
-        let (held_task, client) = (self.held_task.clone(), self.client.clone());
-        let (registration, in_transit) = (Arc::clone(&self.registration), self.in_transit.clone());
+        let held_task = self.held_task.clone();
+        let client = self.client.clone();
+        let registration = Arc::clone(&self.registration);
+        let in_transit = self.in_transit.clone();
         // A runtime that is shutting down never runs this future. In that case, the task is
         // reclaimed after the session ends.
         self.runtime.spawn(async move {

@@ -54,7 +54,8 @@ impl Claimants {
             let registering = slot.get_or_try_init(|| self.register(worker, abilities));
             let registration = Arc::clone(registering.await?);
             let (reply, response) = oneshot::channel();
-            let (name, abilities) = (worker.to_owned(), abilities.to_vec());
+            let name = worker.to_owned();
+            let abilities = abilities.to_vec();
             let request = ClaimRequest { worker: name, abilities, registration, reply };
             // The channels to the dispatcher only close when the runtime shuts down.
             let closed = || session_ended_error(SessionState::Closed);
@@ -78,7 +79,8 @@ impl Claimants {
         worker: &str,
         abilities: &[String],
     ) -> Result<Arc<Registration>, Error> {
-        let (client, layout) = (&self.client, &self.layout);
+        let client = &self.client;
+        let layout = &self.layout;
         retry_on_disconnect(client, || layout.prepare(client)).await?;
         retry_on_disconnect(client, || layout.prepare_assignments(client, worker)).await?;
         let head = WorkerHead { abilities: abilities.to_vec(), ..WorkerHead::with_links() };

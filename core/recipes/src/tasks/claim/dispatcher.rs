@@ -316,7 +316,8 @@ impl Dispatcher {
             self.handle_queued_events();
             if self.stale || self.watches.is_empty() {
                 self.list().await?;
-                (self.stale, self.held_functions) = (false, None);
+                self.stale = false;
+                self.held_functions = None;
             } else if self.held_functions.is_none() {
                 let controls = read_controls(&self.client, &self.layout).await?;
                 self.held_functions = Some(controls.into_keys().collect());
@@ -331,7 +332,8 @@ impl Dispatcher {
     async fn reclaim(&mut self) -> Result<(), Error> {
         let now = Instant::now();
         let due: Vec<_> = self.vanished.extract_if(.., |(at, _)| *at <= now).collect();
-        let (client, layout) = (&self.client, &self.layout);
+        let client = &self.client;
+        let layout = &self.layout;
         for batch in due.chunks(self.window()) {
             let reclaims = batch.iter().map(|(_, id)| reclaim_orphans(client, layout, id, None));
             for ((_, worker), outcome) in batch.iter().zip(join_all(reclaims).await) {
@@ -350,7 +352,8 @@ impl Dispatcher {
         while let Some(ended) = self.attempts.next().await {
             self.on_claim_outcome(ended);
         }
-        let (client, layout) = (&self.client, &self.layout);
+        let client = &self.client;
+        let layout = &self.layout;
         // The first listing follows a registration, which has revealed the servers' time.
         if std::mem::replace(&mut self.has_listed, true) {
             refresh_server_time(client, layout).await;
@@ -371,7 +374,8 @@ impl Dispatcher {
         // The `cversion` includes these events already.
         self.handle_queued_events();
         self.hidden = Some(hidden);
-        let (client, layout) = (&self.client, &self.layout);
+        let client = &self.client;
+        let layout = &self.layout;
         let paused = client.exists(&layout.paused());
         let paused_workers = client.get_children(&layout.paused_workers());
         let parents = client.get_children(&layout.assign());
@@ -383,7 +387,8 @@ impl Dispatcher {
         self.backlog = Backlog::new(self.window(), CACHE_BYTES, since_promotion);
         self.graph = Graph::default();
         self.backlog.insert_listing(&self.client, &self.layout).await?;
-        let (parents, workers) = (parents.await?.0, BTreeSet::from_iter(workers.await?.0));
+        let parents = parents.await?.0;
+        let workers = BTreeSet::from_iter(workers.await?.0);
         let now = Instant::now();
         let orphaned = parents.into_iter().filter(|name| !workers.contains(name));
         self.vanished = orphaned.map(|name| (now, name)).collect();
@@ -447,10 +452,12 @@ impl Dispatcher {
     /// If a worker can run none of the tasks, the whole queue must be read. One pass reads only
     /// twice the lookahead, so that the other workers are served in the meantime.
     async fn read_ahead(&mut self) -> Result<(), Error> {
-        let (mut read_count, began) = (0, Instant::now());
+        let mut read_count = 0;
+        let began = Instant::now();
         loop {
             self.run_steps().await?;
-            let (client, layout) = (&self.client, &self.layout);
+            let client = &self.client;
+            let layout = &self.layout;
             for Expired { task, generation, version } in self.backlog.tick(Instant::now()) {
                 let expired = expire_waiting_task(client, layout, None, (&task, version)).await;
                 if self.skip_rejection(expired, task.as_str())?.is_some() {
@@ -500,7 +507,8 @@ impl Dispatcher {
                 {
                     // The next pass sets the new watch, and lists the queue again.
                     self.watches.clear();
-                    (self.follows_results, self.has_more_to_read) = (true, true);
+                    self.follows_results = true;
+                    self.has_more_to_read = true;
                     return Ok(());
                 }
                 self.graph.on_task_read(
@@ -520,7 +528,8 @@ impl Dispatcher {
             if steps.is_empty() {
                 break;
             }
-            let (client, layout) = (self.client.clone(), self.layout.clone());
+            let client = self.client.clone();
+            let layout = self.layout.clone();
             let runner = StepRunner { client, layout, check: None };
             let mut runs = Vec::with_capacity(steps.len());
             for step in &steps {
@@ -578,7 +587,8 @@ impl Dispatcher {
             ticket: self.policy.issue_ticket(&request.worker, ready, Instant::now()),
             in_transit: self.transits.begin(),
         };
-        let (task, outcome) = (ready.task.clone(), attempt.start(creator, ready));
+        let task = ready.task.clone();
+        let outcome = attempt.start(creator, ready);
         self.attempts.push(Box::pin(async move { (request, task, outcome.await) }));
     }
 

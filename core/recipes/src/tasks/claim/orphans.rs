@@ -37,7 +37,8 @@ pub(super) async fn reclaim_orphans(
         }
     };
     for task in names.iter().filter_map(|name| TaskId::parse(name)) {
-        let (guard, failure) = (guard.clone(), vanished_failure(worker, DEFAULT_MAX_ATTEMPTS));
+        let guard = guard.clone();
+        let failure = vanished_failure(worker, DEFAULT_MAX_ATTEMPTS);
         let reclaim = Reclaim { client, layout, worker, task: &task, guard, keep, failure };
         match reclaim.run().await {
             // The guard operations failed. Either the vanished worker has registered again, or the

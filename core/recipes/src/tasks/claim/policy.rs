@@ -258,7 +258,8 @@ impl ClaimPolicy {
         if TaskKind::of(&ready.head) == TaskKind::Isolated {
             self.draining_since = None;
         }
-        let (worker, task) = (worker.to_owned(), ready.task.clone());
+        let worker = worker.to_owned();
+        let task = ready.task.clone();
         let claim = Mutex::new(Some(EndedClaim { worker, task, succeeded: None }));
         ClaimTicket { claim, ended: self.ended.0.clone() }
     }

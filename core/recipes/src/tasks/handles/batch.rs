@@ -40,7 +40,8 @@ impl JobBatch {
         if !keeps_first && !calls.iter().any(|(_, options)| options.replace) {
             check_distinct_keys(&calls)?;
         }
-        let (mut tasks, mut order) = (Vec::with_capacity(calls.len()), CallOrder::default());
+        let mut tasks = Vec::with_capacity(calls.len());
+        let mut order = CallOrder::default();
         let mut task_of_key = HashMap::new();
         for (call, (payload, options)) in calls.into_iter().enumerate() {
             let next = tasks.len();
@@ -51,7 +52,8 @@ impl JobBatch {
                 tasks.push((payload, options));
                 order.call_of_task.push(call);
             } else if options.replace {
-                (tasks[task], order.call_of_task[task]) = ((payload, options), call);
+                tasks[task] = (payload, options);
+                order.call_of_task[task] = call;
             }
         }
         Ok(JobBatch { tasks, order, foreign_receipts: Vec::new() })
@@ -63,8 +65,8 @@ impl JobBatch {
     /// # Errors
     /// Returns `INVALID_ARGUMENT` unless there is one name for each call, all from one attempt.
     pub fn with_receipts(mut self, names: &[String]) -> Result<JobBatch, Error> {
-        let (parent, calls) =
-            (names.first().and_then(|it| parent_of(it)), self.order.task_of_call.len());
+        let parent = names.first().and_then(|it| parent_of(it));
+        let calls = self.order.task_of_call.len();
         if names.len() != calls
             || names.iter().any(|it| parent.is_none() || parent_of(it) != parent)
         {

@@ -49,7 +49,8 @@ pub(crate) async fn read_progress(
     task: &TaskId,
 ) -> Result<Option<TaskProgress>, Error> {
     let path = layout.progress_of(task);
-    let (synced, found) = (client.sync(&path), client.get(&path));
+    let synced = client.sync(&path);
+    let found = client.get(&path);
     synced.await?;
     Ok(none_if_missing(found.await)?.and_then(|(data, _)| TaskProgress::decode(task, &data)))
 }
@@ -120,7 +121,8 @@ impl Follower {
     /// Forwards reports until the task finishes or the receiver is dropped. Continues in a new
     /// session if the session expires.
     async fn run(&mut self, sender: &ReportSender) -> Result<(), Error> {
-        let (mut last_sent, mut backoff) = (None, Backoff::new());
+        let mut last_sent = None;
+        let mut backoff = Backoff::new();
         while let Err(error) = self.forward(sender, &mut last_sent).await {
             backoff.retry_in_any_session(&mut self.client, error).await?;
         }

@@ -201,7 +201,8 @@ impl TaskQueue {
         }
         let limits = batch.iter().map(|(_, options)| options.max_waiting);
         let max_waiting = limits.filter(|limit| *limit > 0).min().unwrap_or(0);
-        let (now_ms, max_bytes) = (now(client), max_payload(client));
+        let now_ms = now(client);
+        let max_bytes = max_payload(client);
         let records = batch
             .into_iter()
             .map(|(payload, options)| Ok((options.head(&payload, now_ms, max_bytes)?, payload)));
@@ -251,17 +252,20 @@ impl TaskQueue {
     /// Schedules a delayed check of the task. The check logs a warning if the task is stuck because
     /// the queue has no master or no suitable worker.
     fn warn_if_unserved(&self, task: &TaskId) {
-        let (inner, now) = (self.inner(), Instant::now());
+        let inner = self.inner();
+        let now = Instant::now();
         let mut last_check = inner.last_check.lock().unwrap_or_else(PoisonError::into_inner);
         if last_check.is_some_and(|last| now.duration_since(last) < UNSERVED_CHECK_INTERVAL) {
             return;
         }
         *last_check = Some(now);
-        let (inner, task) = (Arc::downgrade(&inner), task.clone());
+        let inner = Arc::downgrade(&inner);
+        let task = task.clone();
         tokio::spawn(async move {
             sleep(UNSERVED_CHECK_DELAY).await;
             let Some(inner) = inner.upgrade() else { return };
-            let (client, layout) = (&inner.client, &inner.layout);
+            let client = &inner.client;
+            let layout = &inner.layout;
             let reader = StateReader::new(client, layout);
             if let Ok(Some(found)) = reader.find(&task).await
                 && let Ok((_, Some(wait))) = reader.explain(&found).await
@@ -295,7 +299,8 @@ impl TaskQueue {
         task: &TaskId,
     ) -> Result<(TaskResult, Option<Cause>), Error> {
         let Inner { client, layout, waiters, .. } = &*self.inner();
-        let (mut client, mut backoff) = (client.clone(), Backoff::new());
+        let mut client = client.clone();
+        let mut backoff = Backoff::new();
         let mut expected = RecordKind::Done;
         loop {
             let waited = match read_result(&client, layout, task, expected).await {
@@ -440,7 +445,8 @@ impl TaskQueue {
     /// [`TaskQueue::result`].
     pub fn progress(&self, task: &TaskId) -> Progress {
         let inner = self.inner();
-        let (client, layout) = (inner.client.clone(), inner.layout.clone());
+        let client = inner.client.clone();
+        let layout = inner.layout.clone();
         Progress::open(client, layout, task.clone(), inner.waiters.clone())
     }
 

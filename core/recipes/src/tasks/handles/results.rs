@@ -89,7 +89,8 @@ impl Results {
     pub(crate) fn open(client: Client, layout: Layout) -> Results {
         let (sender, results) = mpsc::channel(CHANNEL_CAPACITY);
         let task = tokio::spawn(async move {
-            let (seen, todo) = (BTreeSet::new(), BTreeSet::new());
+            let seen = BTreeSet::new();
+            let todo = BTreeSet::new();
             let mut follower = Follower { client, layout, sender, seen, todo, has_warned: false };
             if let Err(error) = follower.run().await {
                 // Sending only fails if the stream has been dropped.
@@ -215,7 +216,8 @@ impl Follower {
 
     async fn list(&mut self) -> Result<(), Error> {
         let list = |parent| Listing::ascending(parent, FULL_PAGE).collect(&self.client);
-        let (done, dead) = (list(self.layout.results()).await?, list(self.layout.dead()).await?);
+        let done = list(self.layout.results()).await?;
+        let dead = list(self.layout.dead()).await?;
         let done = done.into_iter().map(|task| (task, RecordKind::Done));
         let dead = dead.into_iter().map(|task| (task, RecordKind::Dead));
         let listed: BTreeSet<Found> = done.chain(dead).collect();

@@ -130,7 +130,8 @@ impl Schedules {
     /// ends or the server rejects a request.
     pub async fn remove(&self, name: &str) -> Result<bool, Error> {
         let path = self.path(name)?;
-        let (mut backoff, mut reply_lost) = (Backoff::new(), false);
+        let mut backoff = Backoff::new();
+        let mut reply_lost = false;
         loop {
             match none_if_missing(self.client.delete(&path, -1).await) {
                 Ok(removed) => return Ok(removed.is_some() || reply_lost),
@@ -180,7 +181,8 @@ impl Schedules {
             if record.head.paused == paused {
                 return Ok(None);
             }
-            (record.head.paused, record.head.since) = (paused, 0);
+            record.head.paused = paused;
+            record.head.since = 0;
             Ok(Some(record))
         })
         .await
@@ -240,7 +242,8 @@ impl Schedules {
 
     /// Syncs, then returns the schedule at `path` and the version of its znode.
     pub(super) async fn read(&self, path: &str) -> Result<Option<(Found, i32)>, Error> {
-        let (synced, found) = (self.client.sync(path), self.client.get(path));
+        let synced = self.client.sync(path);
+        let found = self.client.get(path);
         synced.await?;
         let found = none_if_missing(found.await)?;
         Ok(found.map(|(data, stat)| (ScheduleRecord::read(&data, &stat), stat.version)))

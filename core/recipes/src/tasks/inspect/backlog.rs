@@ -71,7 +71,8 @@ impl Inspector<'_> {
     pub fn start_count(&self) -> Result<BacklogCount, Error> {
         let zxid =
             |path: String| Ok::<_, Error>(self.tree.get(&path)?.map_or(0, |it| it.stat.pzxid));
-        let (tasks_zxid, results_zxid) = (zxid(self.layout.tasks())?, zxid(self.layout.results())?);
+        let tasks_zxid = zxid(self.layout.tasks())?;
+        let results_zxid = zxid(self.layout.results())?;
         let controls = self.function_controls().unwrap_or_default().into_iter();
         let paused_functions = controls.filter(|(_, it)| it.is_paused()).map(|it| it.0).collect();
         Ok(BacklogCount { tasks_zxid, results_zxid, paused_functions, ..BacklogCount::default() })
@@ -88,7 +89,8 @@ impl Inspector<'_> {
         budget: &mut usize,
     ) -> Result<bool, Error> {
         loop {
-            let (after, now_ms) = (count.position.as_deref(), self.tree.now_ms());
+            let after = count.position.as_deref();
+            let now_ms = self.tree.now_ms();
             let batch = self.tree.children(&self.layout.tasks(), after, false, BATCH)?;
             let is_last = batch.len() < BATCH;
             for (name, znode) in batch {
@@ -129,7 +131,8 @@ impl Inspector<'_> {
             Standing::Due { since_ms: due_ms }
                 if count.oldest.as_ref().is_none_or(|oldest| due_ms < oldest.due_ms) =>
             {
-                let (name, czxid) = (name.to_owned(), stat.czxid);
+                let name = name.to_owned();
+                let czxid = stat.czxid;
                 count.oldest = Some(OldestTask { name, czxid, due_ms, seen_ms: now_ms });
             }
             _ => {}

@@ -60,8 +60,10 @@ pub struct JobView {
 
 impl JobView {
     pub(crate) fn new(found: FoundTask, standing: Standing) -> JobView {
-        let (state, attempts) = (standing.state(), standing.attempts(&found));
-        let (name, due_ms) = (found.function().to_owned(), found.due_ms().unwrap_or(0));
+        let state = standing.state();
+        let attempts = standing.attempts(&found);
+        let name = found.function().to_owned();
+        let due_ms = found.due_ms().unwrap_or(0);
         let inputs = found.dependencies().iter().map(|it| it.expand().to_string()).collect();
         let FoundTask { id, head, worker, payload, ended_ms, .. } = found;
         let cause = head.history.last.as_ref().map(|last| last.cause);
@@ -250,7 +252,8 @@ impl JobReader {
         listed: &[(TaskId, Place)],
         selection: &JobSelection,
     ) -> Result<Vec<(TaskId, Place)>, Error> {
-        let (mut heads, mut jobs) = (VecDeque::from(scan.read_tasks(listed).await?), Vec::new());
+        let mut heads = VecDeque::from(scan.read_tasks(listed).await?);
+        let mut jobs = Vec::new();
         while !heads.is_empty() {
             let selected = self.0.take_selected(&mut heads, selection).await?.into_iter();
             jobs.extend(selected.map(|(job, _)| (job.id, (job.place, job.worker))));
@@ -263,7 +266,8 @@ impl JobReader {
     /// # Errors
     /// See [`JobReader`].
     pub async fn counts(self) -> Result<JobCounts, Error> {
-        let (client, layout) = (&self.0.client.clone(), &self.0.layout.clone());
+        let client = &self.0.client.clone();
+        let layout = &self.0.layout.clone();
         let totals = retry_on_disconnect(client, || counts(client, layout)).await?;
         let paused = retry_on_disconnect(client, || client.exists(&layout.paused())).await?;
         let mut counts = self.0.count_unfinished(SAMPLE_BYTES).await?;

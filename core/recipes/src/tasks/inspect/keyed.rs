@@ -38,13 +38,15 @@ impl KeyedTask {
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn find(queue: &TaskQueue, key: &str) -> Result<Option<KeyedTask>, Error> {
         let Some((id, location)) = queue.locate_by_key(key).await? else { return Ok(None) };
-        let ((client, layout), found) = (queue.session(), location.decode(id));
+        let (client, layout) = queue.session();
+        let found = location.decode(id);
         let standing = StateReader::new(&client, &layout).standing(&found).await?;
         Ok(Some(KeyedTask::new(found, standing)))
     }
 
     pub(crate) fn new(found: FoundTask, standing: Standing) -> KeyedTask {
-        let (name, attempts) = (found.function().to_owned(), standing.attempts(&found));
+        let name = found.function().to_owned();
+        let attempts = standing.attempts(&found);
         let FoundTask { place, head, worker, payload, result, ended_ms, .. } = found;
         let place = if standing.state() == JobState::Waiting { TaskState::Waiting } else { place };
         let (reason, trace) =

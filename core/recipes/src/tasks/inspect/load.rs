@@ -49,7 +49,8 @@ impl Inspector<'_> {
         };
         let mut budget = MAX_ASSIGNMENTS_READ as u64;
         for (worker, parent) in self.all_children(&self.layout.assign())? {
-            let (holder, assigned) = (self.holder(&worker), child_count(parent.as_ref()));
+            let holder = self.holder(&worker);
+            let assigned = child_count(parent.as_ref());
             match (budget.checked_sub(assigned), holder.registered) {
                 (_, None) => load.orphaned += assigned,
                 (None, _) => load.running += assigned,

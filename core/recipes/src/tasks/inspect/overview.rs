@@ -73,7 +73,8 @@ impl Tally {
         // The failed attempt of an unfinished job has created the job's current znode.
         let failed_ms = job.ended_ms.unwrap_or(job.stat.ctime);
         if failed_ms > self.latest_ms || self.latest_job.is_empty() {
-            (self.latest_ms, self.latest_job) = (failed_ms, job.id.to_string());
+            self.latest_ms = failed_ms;
+            self.latest_job = job.id.to_string();
             self.latest_message = label(job.error_message());
         }
     }
@@ -108,7 +109,8 @@ impl Inspector<'_> {
     /// # Errors
     /// Returns `NO_AUTH` if the user may not read a parent znode.
     pub fn overview(&self, query: &JobQuery, after: Option<&str>) -> Result<Overview, Error> {
-        let (selection, aliases) = (self.selection_of(query), self.aliases());
+        let selection = self.selection_of(query);
+        let aliases = self.aliases();
         let places = selection.places();
         let context = self.wait_context(places.first().copied().unwrap_or(TaskState::Done))?;
         let mut scan = Scan::new(self, places, after, true);

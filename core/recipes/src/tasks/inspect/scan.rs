@@ -69,7 +69,9 @@ impl<'a> Scan<'a> {
             position: after.map(str::to_owned),
             is_exhausted: false,
         });
-        let (sources, now_ms, holders) = (sources.collect(), queue.tree.now_ms(), HashMap::new());
+        let sources = sources.collect();
+        let now_ms = queue.tree.now_ms();
+        let holders = HashMap::new();
         Scan { queue, sources, is_descending, last: None, budget: STEP, now_ms, holders }
     }
 
@@ -135,7 +137,8 @@ impl<'a> Scan<'a> {
 
 impl Source {
     fn read(&mut self, queue: &Inspector<'_>, is_descending: bool) -> Result<(), Error> {
-        let (place, after) = (self.place, self.position.as_deref());
+        let place = self.place;
+        let after = self.position.as_deref();
         if place == TaskState::Assigned {
             // The workers' capacity limits the assignments, so they are read at once.
             let mut records = queue.assignments()?;
@@ -148,7 +151,8 @@ impl Source {
             if is_descending {
                 records.reverse();
             }
-            (self.buffered, self.is_exhausted) = (records.into(), true);
+            self.buffered = records.into();
+            self.is_exhausted = true;
             return Ok(());
         }
         let batch = queue.tree.children(&queue.parent_path(place), after, is_descending, BATCH)?;

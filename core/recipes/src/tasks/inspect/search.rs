@@ -98,7 +98,8 @@ impl Inspector<'_> {
         let selection = self.selection_of(query);
         let places = selection.places();
         let context = self.wait_context(places.first().copied().unwrap_or(TaskState::Done))?;
-        let (mut scan, mut jobs) = (Scan::new(self, places, after, is_descending), Vec::new());
+        let mut scan = Scan::new(self, places, after, is_descending);
+        let mut jobs = Vec::new();
         while jobs.len() < limit
             && let Some((job, _)) = scan.next_match(&selection)?
         {
@@ -113,7 +114,9 @@ impl Inspector<'_> {
     /// # Errors
     /// Returns `NO_AUTH` if the user may not read a parent znode.
     pub fn job_ids(&self, query: &JobQuery, after: Option<&str>) -> Result<JobIds, Error> {
-        let (selection, mut ids, mut zxid) = (self.selection_of(query), Vec::new(), 0);
+        let selection = self.selection_of(query);
+        let mut ids = Vec::new();
+        let mut zxid = 0;
         let mut scan = Scan::new(self, selection.places(), after, true);
         while let Some((job, _)) = scan.next_match(&selection)? {
             ids.push(job.id.to_string());

@@ -110,7 +110,8 @@ impl Inspector<'_> {
         let stat = |path: String| {
             Ok::<_, Error>(self.tree.get(&path)?.map(|znode| znode.stat).unwrap_or_default())
         };
-        let (tasks, restore_zxid) = (stat(self.layout.tasks())?, self.tree.restore_zxid());
+        let tasks = stat(self.layout.tasks())?;
+        let restore_zxid = self.tree.restore_zxid();
         Ok(QueueTotals {
             created: self.created,
             waiting: u32::try_from(tasks.num_children).unwrap_or(0),

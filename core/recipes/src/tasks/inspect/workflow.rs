@@ -125,7 +125,8 @@ impl Inspector<'_> {
     /// # Errors
     /// Returns `NO_NODE` if the job does not exist, and `NO_AUTH` if the user may not read it.
     pub fn workflow(&self, root: &TaskId) -> Result<WorkflowView, Error> {
-        let (found, context) = (self.locate(root)?, self.wait_context(TaskState::Waiting)?);
+        let found = self.locate(root)?;
+        let context = self.wait_context(TaskState::Waiting)?;
         let row = |id: &CompactId| Some(self.row(&self.member(*id)?, &context, PREVIEW));
         let members = self.members(root);
         let tasks = members.by_task();
@@ -170,7 +171,8 @@ impl Inspector<'_> {
                     members.unavailable += 1;
                     continue;
                 };
-                let (task, state) = (label(job.function()), self.standing(&job).state());
+                let task = label(job.function());
+                let state = self.standing(&job).state();
                 workflow.add(&job, state);
                 let FoundTask { ended_ms, failed_input, .. } = job;
                 members.by_id.insert(id, Member { task, state, depth, ended_ms, failed_input });
@@ -199,7 +201,8 @@ impl Inspector<'_> {
     pub fn workflows_of(&self, job: &TaskId) -> Result<Vec<RelatedTask>, Error> {
         let found = self.locate(job)?;
         let edges = self.edges_around(job)?;
-        let (mut roots, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        let mut roots = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         let mut todo = Vec::from_iter(CompactId::of(job));
         while let Some(input) = todo.pop() {
             match edges.get(&input) {

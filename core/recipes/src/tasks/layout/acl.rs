@@ -190,7 +190,8 @@ impl Layout {
     fn join_read(&self, client: &Client) -> Shared<Read> {
         let mut state = self.state();
         state.read.as_ref().and_then(WeakShared::upgrade).unwrap_or_else(|| {
-            let (layout, client) = (self.clone(), client.clone());
+            let layout = self.clone();
+            let client = client.clone();
             let read = async move {
                 let outcome = layout.read_acl(&client).await;
                 layout.state().read = None;

@@ -91,7 +91,8 @@ impl Listing {
     /// Lets a finished listing continue with the tasks that have been created beyond its end.
     pub(crate) fn resume(&mut self) {
         if self.is_finished() {
-            (self.has_reached_end, self.received) = (false, VecDeque::new());
+            self.has_reached_end = false;
+            self.received = VecDeque::new();
         }
     }
 

@@ -143,7 +143,8 @@ impl AssignmentRequests {
             return Choice::Pending;
         }
         let workers: Arc<[FreeWorker]> = free.iter().map(FreeWorker::from).collect();
-        let (generation, answer) = (ready.generation, Decision::Pending);
+        let generation = ready.generation;
+        let answer = Decision::Pending;
         let asked = OpenQuestion { generation, workers: Arc::clone(&workers), answer };
         self.asked.insert(ready.task.clone(), asked);
         Choice::Ask(Question {

@@ -465,7 +465,8 @@ impl Backlog {
             if metadata.expires != Moment::NEVER {
                 metadata.expires = due.plus(metadata.expires.since(metadata.queued));
             }
-            (metadata.since, metadata.queued) = (due, due);
+            metadata.since = due;
+            metadata.queued = due;
         }
     }
 
@@ -504,7 +505,8 @@ impl Backlog {
             let Some(slot) = self.slots.get_mut(task) else { continue };
             let generation = slot.generation();
             let Some(metadata) = slot.metadata_mut() else { continue };
-            (metadata.expires, metadata.has_expired) = (now.plus(EXPIRY_RETRY_DELAY), true);
+            metadata.expires = now.plus(EXPIRY_RETRY_DELAY);
+            metadata.has_expired = true;
             let metadata = metadata.leave();
             self.watch_start_deadline(task, &metadata);
             self.withdraw(task, &metadata);

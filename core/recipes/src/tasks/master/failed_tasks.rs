@@ -145,7 +145,8 @@ impl FailedTasks {
         // may still be queued. The leader loop handles it during this round trip.
         client.exists(&layout.dead()).await?;
         let mut state = self.state();
-        (state.is_listed, state.deleted_while_listing) = (true, None);
+        state.is_listed = true;
+        state.deleted_while_listing = None;
         Ok(())
     }
 }

@@ -132,7 +132,8 @@ impl Graph {
                 ready.head.history.submitted.max(ready.due_time.map_or(0, |due| due.at_ms));
             let due_ms = due_ms.saturating_add_unsigned(millis(ready.waited - waited));
             ready.head.history.due = ready.head.history.due.max(due_ms);
-            (ready.age, ready.waited) = (ready.age.min(now.since(*ready_at)), waited);
+            ready.age = ready.age.min(now.since(*ready_at));
+            ready.waited = waited;
         }
         is_ready
     }
@@ -168,7 +169,8 @@ impl Graph {
         if inputs.is_empty() {
             return;
         }
-        let (mut pending, mut ready_at) = (0, Moment::EARLIEST);
+        let mut pending = 0;
+        let mut ready_at = Moment::EARLIEST;
         for &input in &inputs {
             let done_at = self.inputs.get(input).copied().unwrap_or_else(|| {
                 let done_at = if role == Role::Reads { now } else { Moment::NEVER };
@@ -224,7 +226,8 @@ impl Graph {
     ///
     /// Inputs are older than their dependents, so only a returned output can close a cycle.
     fn find_cycle(&self, start: CompactId) -> Option<CompactId> {
-        let (mut seen, mut stack) = (BTreeSet::new(), vec![(start, None)]);
+        let mut seen = BTreeSet::new();
+        let mut stack = vec![(start, None)];
         while let Some((task, culprit)) = stack.pop() {
             let forwards = self.dependents.get(task).is_some_and(|it| it.role == Role::Forwards);
             let culprit = culprit.or(forwards.then_some(task));

@@ -99,7 +99,8 @@ impl LeaderLoop<'_> {
     }
 
     fn sweep(&self) -> RetentionSweep {
-        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let client = self.client.clone();
+        let layout = self.layout.clone();
         RetentionSweep {
             client,
             layout,
@@ -215,9 +216,12 @@ impl LeaderLoop<'_> {
         let mut unsent = Unsent::new(self.client, self.layout);
         // The session paces the fetches itself, and the next scan makes them obsolete.
         // The tasks of a fairness key get their rounds in the order of these reads.
-        let (mut in_flight, mut fetches) = (InFlight::default(), FuturesOrdered::new());
+        let mut in_flight = InFlight::default();
+        let mut fetches = FuturesOrdered::new();
         let mut clock = self.clock.subscribe();
-        let (mut disconnected, mut ended, mut work) = (false, false, 0);
+        let mut disconnected = false;
+        let mut ended = false;
+        let mut work = 0;
         // Tasks that were submitted during the scan must be ranked together with the listed ones.
         self.handle_events(scheduler, (watch, expiries, &mut hidden), None, &mut out);
         loop {
@@ -248,7 +252,9 @@ impl LeaderLoop<'_> {
                 work = 0;
                 tokio::task::yield_now().await;
             }
-            let (mut first, mut finding, mut replies) = (None, None, Vec::new());
+            let mut first = None;
+            let mut finding = None;
+            let mut replies = Vec::new();
             let timer_expired = OptionFuture::from(scheduler.next_timer().map(sleep_until));
             tokio::select! {
                 biased;

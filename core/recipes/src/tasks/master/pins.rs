@@ -62,7 +62,8 @@ impl State {
 
     /// Returns `true` if the failed `task` needs `input`, directly or through other failed tasks.
     fn needs(&self, task: CompactId, input: CompactId) -> bool {
-        let (mut pending, mut seen) = (vec![task], FxHashSet::default());
+        let mut pending = vec![task];
+        let mut seen = FxHashSet::default();
         while let Some(task) = pending.pop() {
             let Some((_, inputs)) = self.letters.get(task) else { continue };
             if inputs.contains(&input) {

@@ -248,7 +248,8 @@ impl<'a> Requests<'a> {
         head.scheduling.offer = ready.head.scheduling.offer;
         head.scheduling.ordinary = ready.head.scheduling.ordinary;
         if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt) && head.options.max == Some(1) {
-            (head.scheduling.offer, head.scheduling.ordinary) = (head.scheduling.turn > 1, true);
+            head.scheduling.offer = head.scheduling.turn > 1;
+            head.scheduling.ordinary = true;
         }
         head.options.exclusive &= !is_planted(self.client, Failpoint::OutageIgnoresSuccessors);
         let assignment = self.layout.assignment(worker, &ready.task);
@@ -288,12 +289,14 @@ impl<'a> Requests<'a> {
     }
 
     fn read_starts(&self, worker: String, tasks: Vec<TaskId>) -> Request {
-        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let client = self.client.clone();
+        let layout = self.layout.clone();
         let starts = StartRecord::read(&client, &layout, &worker);
         let lookups = Arc::clone(&self.lookups);
         Box::pin(async move {
             let outcome = async {
-                let ((record, _), mut czxids) = (starts.await?, Vec::new());
+                let (record, _) = starts.await?;
+                let mut czxids = Vec::new();
                 for tasks in tasks.chunks(window(&client, MAX_CONCURRENT_LOOKUPS)) {
                     let _permits = lookups.acquire_many(tasks.len() as u32).await;
                     let stats =
@@ -312,7 +315,8 @@ impl<'a> Requests<'a> {
     /// Sets the capacity in a worker's registration to 0. Unlike a flag in this master's memory,
     /// this outlasts a change of master, and the worker can undo it.
     fn suspend_worker(&self, worker: String) -> Request {
-        let (client, check) = (self.client.clone(), self.check.clone());
+        let client = self.client.clone();
+        let check = self.check.clone();
         let path = self.layout.worker(&worker);
         Box::pin(async move {
             let outcome = async {
@@ -344,7 +348,8 @@ impl<'a> Requests<'a> {
         keep: Keep,
         failure: AttemptFailure,
     ) -> Request {
-        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let client = self.client.clone();
+        let layout = self.layout.clone();
         let guard = vec![self.check.clone()];
         Box::pin(async move {
             let reclaim = Reclaim {
@@ -369,7 +374,8 @@ impl<'a> Requests<'a> {
     }
 
     fn expire_waiting_task(&self, expired: Expired) -> Request {
-        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let client = self.client.clone();
+        let layout = self.layout.clone();
         let check = Some(self.check.clone());
         Box::pin(async move {
             // We return no event here, because the watch will report that the task was deleted.
@@ -382,7 +388,8 @@ impl<'a> Requests<'a> {
     }
 
     fn run_step(&self, step: Step) -> Request {
-        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let client = self.client.clone();
+        let layout = self.layout.clone();
         let runner = StepRunner { client, layout, check: Some(self.check.clone()) };
         Box::pin(
             async move { Reply::StepRun { task: step.task, outcome: runner.run(&step).await } },
@@ -390,7 +397,8 @@ impl<'a> Requests<'a> {
     }
 
     fn read_controls(&self) -> Request {
-        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let client = self.client.clone();
+        let layout = self.layout.clone();
         Box::pin(async move { Reply::ControlsRead(read_controls(&client, &layout).await) })
     }
 
@@ -445,8 +453,9 @@ impl<'a> Requests<'a> {
     /// It is harmless if a worker has registered again, because the master recreates the znode for
     /// the worker's next assignment.
     fn delete_assignment_parents(&self, workers: Vec<String>) -> Request {
-        let (client, layout, check) =
-            (self.client.clone(), self.layout.clone(), self.check.clone());
+        let client = self.client.clone();
+        let layout = self.layout.clone();
+        let check = self.check.clone();
         Box::pin(async move {
             let delete_one = async |worker: String| {
                 let delete = MultiOp::Delete { path: layout.assignments(&worker), version: -1 };

@@ -351,7 +351,8 @@ impl Scheduler {
                 out.push(Action::ReadAssignment { worker: worker.clone(), task: task.clone() });
             }
             if !self.is_muted {
-                let (task, worker) = (task.clone(), worker.clone());
+                let task = task.clone();
+                let worker = worker.clone();
                 out.push(Action::Emit(MasterEvent::Assigned { task, worker }));
             }
         }

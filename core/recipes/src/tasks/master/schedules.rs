@@ -57,7 +57,8 @@ impl<'a> Submitter<'a> {
         check: MultiOp,
         clock: &'a ClockPoller,
     ) -> Submitter<'a> {
-        let (latest, admission) = (LatestTasks::new(client, layout), Mutex::default());
+        let latest = LatestTasks::new(client, layout);
+        let admission = Mutex::default();
         Submitter { client, layout, check, clock, latest, admission }
     }
 
@@ -233,14 +234,16 @@ impl<'a> Submitter<'a> {
             false => self.check.clone(),
         };
         let version = if planted(Failpoint::ScheduleWithoutVersion) { -1 } else { version };
-        let (path, data) = (self.layout.schedule(name), Some(record.data()));
+        let path = self.layout.schedule(name);
+        let data = Some(record.data());
         vec![check, MultiOp::SetData { path, data, version }]
     }
 
     /// Writes the schedule and submits the task for its last due time.
     async fn submit(&self, name: &str, record: &ScheduleRecord, version: i32) -> Result<(), Error> {
         let ScheduleRecord { head, payload } = record;
-        let (id, submitted) = (submission_id(name, head.last), now(self.client));
+        let id = submission_id(name, head.last);
+        let submitted = now(self.client);
         let mut task = TaskHead { id, ..head.task.clone() };
         task.history.submitted = submitted;
         task.options.exclusive |= record.overlap() == Overlap::Skip;

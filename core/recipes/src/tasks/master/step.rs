@@ -92,7 +92,8 @@ impl Consequence {
 
     /// Returns the failure of `task`, which has returned the output of its own dependent `input`.
     pub(crate) fn of_cycle(task: CompactId, input: CompactId) -> Consequence {
-        let (task, input) = (task.expand(), input.expand());
+        let task = task.expand();
+        let input = input.expand();
         Consequence::new(format!(
             "the returned output of {input} would close a cycle, because it depends on {task}"
         ))
@@ -100,7 +101,8 @@ impl Consequence {
 
     /// Returns the failure of the dependents of `input`, whose dead letter has `version`.
     pub(crate) fn of_dead_letter(input: CompactId, letter: DeadHead, version: i32) -> Consequence {
-        let (reason, dead_input) = (failure_reason(input, &letter), Some((version, letter.cause)));
+        let reason = failure_reason(input, &letter);
+        let dead_input = Some((version, letter.cause));
         let error_type = letter.error_type().to_owned();
         Consequence { reason, trace: letter.trace, error_type, dead_input }
     }
@@ -135,8 +137,8 @@ impl WaitingRecord {
         now_ms: i64,
     ) -> Vec<MultiOp> {
         let WaitingRecord { task, head, payload, stat } = self;
-        let (worker, record) =
-            (head.options.links.forwarding_worker(), (head.clone(), payload.clone()));
+        let worker = head.options.links.forwarding_worker();
+        let record = (head.clone(), payload.clone());
         let held_task = HeldTask::new(layout, worker, task, record, stat);
         held_task.destination_ops(
             creator,
@@ -379,7 +381,8 @@ fn unreadable_input(input: CompactId) -> String {
 /// Returns the reason for a dependent of `input`. However long a chain is, the reason names only
 /// the direct input and the task that failed first.
 fn failure_reason(input: CompactId, letter: &DeadHead) -> String {
-    let (input, reason) = (input.expand(), &letter.reason);
+    let input = input.expand();
+    let reason = &letter.reason;
     match letter.failed_input {
         Some(earlier) => {
             let first = reason.strip_prefix(&format!("input {} failed because ", earlier.expand()));

@@ -45,7 +45,8 @@ impl MemoryQueue {
         let head = assigned_head(&head, self.now_ms);
         let path = self.layout.assignment(WORKER, task);
         self.write(agenda, task, self.creator.assignment_ops(path, &head, &payload));
-        let (token, details) = (self.tasks.get(task)?.token, AttemptDetails::of(&head));
+        let token = self.tasks.get(task)?.token;
+        let details = AttemptDetails::of(&head);
         match self.with_results(&head, &payload) {
             Ok(payload) => Some(Attempt { attempt: head.attempt, token, payload, details }),
             Err(Unresolved::Ended(settlement)) => {
@@ -67,7 +68,8 @@ impl MemoryQueue {
     pub fn report(&mut self, task: &TaskId, token: i64, data: Bytes) {
         let Some(HeldTask { task, worker, head, .. }) = self.held_task(task, token) else { return };
         if let Some(entry) = self.tasks.get_mut(&task) {
-            let (attempt, at_ms) = (head.attempt, self.now_ms);
+            let attempt = head.attempt;
+            let at_ms = self.now_ms;
             entry.progress = Some(TaskProgress { task, attempt, worker, at_ms, data });
         }
     }
@@ -100,7 +102,8 @@ impl MemoryQueue {
             HandlerOutcome::GivenBack => Settlement::Declined,
             // No other worker could accept the original payload.
             HandlerOutcome::Declined { fallback: Some(payload), .. } => {
-                let (declined_by, payload) = (BTreeMap::new(), Some(payload));
+                let declined_by = BTreeMap::new();
+                let payload = Some(payload);
                 Settlement::Unfit(Box::new(Misfit { declined_by, payload, is_delayed: false }))
             }
             HandlerOutcome::Declined { reason, fallback: None } => {

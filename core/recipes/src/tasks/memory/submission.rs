@@ -39,7 +39,8 @@ impl MemoryQueue {
     /// Returns `INVALID_ARGUMENT` like [`crate::TaskQueue::submit_batch_with`].
     pub fn submit(&self, agenda: &mut Agenda, batch: JobBatch) -> Result<(), Error> {
         let JobBatch { tasks, order, .. } = batch;
-        let (count, mut unstored) = (tasks.len(), VecDeque::new());
+        let count = tasks.len();
+        let mut unstored = VecDeque::new();
         for (index, (payload, options)) in tasks.into_iter().enumerate() {
             let policy = options.key_policy()?;
             let mut head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;

@@ -66,7 +66,8 @@ impl MemoryQueue {
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the limit is out of range.
     pub fn jobs(&self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
-        let (mut jobs, numbers) = (self.select(&filter.selection()), filter.numbers());
+        let mut jobs = self.select(&filter.selection());
+        let numbers = filter.numbers();
         jobs.retain(|(job, _)| numbers.contains(&job.id.sequence()));
         if filter.is_descending {
             jobs.reverse();

@@ -231,7 +231,8 @@ impl Deadlines {
     ) {
         let Some(tracked) = self.tracked.get_mut(task) else { return };
         tracked.reported = reported;
-        let (worker, limits) = (tracked.worker.clone(), tracked.limits);
+        let worker = tracked.worker.clone();
+        let limits = tracked.limits;
         let is_same = |it: &&Tracked| it.worker == worker && it.limits.turn == limits.turn;
         let Some(earlier) = earlier.tracked.get(task).filter(is_same) else { return };
         match (earlier.stage, tracked.stage) {
@@ -317,7 +318,8 @@ impl Deadlines {
                     let watched = self.watched.entry(worker.clone()).or_default();
                     let offer = watched.entry(task.clone()).or_default();
                     if withdraw_at.is_some_and(|at| at <= now) {
-                        (*withdraw_at, offer.is_overdue) = (Some(now + WITHDRAWAL_DELAY), true);
+                        *withdraw_at = Some(now + WITHDRAWAL_DELAY);
+                        offer.is_overdue = true;
                     }
                     *check_at = withdraw_at.unwrap_or(now + WITHDRAWAL_DELAY);
                     self.outdated.insert(worker.clone());
@@ -329,7 +331,8 @@ impl Deadlines {
                         *beat = retry_at;
                         format!("no sign of progress for {} ms", limits.limits.beat)
                     } else {
-                        (*close, *beat) = (retry_at, None);
+                        *close = retry_at;
+                        *beat = None;
                         format!("not done within {} ms", limits.limits.close)
                     };
                     overdue.push(Overdue { task: task.clone(), worker: worker.clone(), reason });
@@ -382,7 +385,8 @@ impl Deadlines {
                 offer.czxid = Some(czxid);
             }
         }
-        let (mut started, mut overdue) = (Vec::new(), Vec::new());
+        let mut started = Vec::new();
+        let mut overdue = Vec::new();
         for (task, offer) in watched {
             let Some(czxid) = offer.czxid else { continue };
             let Some(Tracked { limits, stage: Stage::Offered { age, .. }, .. }) =
@@ -455,7 +459,8 @@ mod tests {
 
     #[test]
     fn start_of_an_offer_with_a_long_limit_is_only_read_once_it_is_overdue() {
-        let (mut deadlines, start) = (Deadlines::default(), Instant::now());
+        let mut deadlines = Deadlines::default();
+        let start = Instant::now();
         for (n, close) in [(1, LONG_LIMIT_MS - 1), (2, LONG_LIMIT_MS)] {
             let limits = Limits { start: 0, close, beat: 0 };
             deadlines.offer(
@@ -475,7 +480,8 @@ mod tests {
 
     #[test]
     fn ordinary_assignment_is_never_overdue_before_its_start_is_recorded() {
-        let (mut deadlines, mut now) = (Deadlines::default(), Instant::now());
+        let mut deadlines = Deadlines::default();
+        let mut now = Instant::now();
         deadlines.await_start((&task(1), "w"), Limits::default().into(), Duration::ZERO, now);
         for (through, started) in [(0, vec![]), (0, vec![]), (7, vec![task(1)])] {
             now += WITHDRAWAL_DELAY;
@@ -495,7 +501,8 @@ mod tests {
         earlier.start(&task(1), "w", limits(1), Duration::ZERO, start);
         earlier.heartbeat(&task(1), 7, start);
         let next_timer = |turn, reported, seconds| {
-            let (mut deadlines, now) = (Deadlines::default(), start + seconds * SECOND);
+            let mut deadlines = Deadlines::default();
+            let now = start + seconds * SECOND;
             deadlines.start(&task(1), "w", limits(turn), Duration::ZERO, now);
             deadlines.resume(&task(1), (&earlier, SECOND), Some(reported), now);
             deadlines.next_timer().map(|at| (at - start).as_secs())

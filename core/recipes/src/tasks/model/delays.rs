@@ -73,7 +73,8 @@ pub(crate) fn end_delay(head: &mut TaskHead, stat: &Stat, now_ms: i64) -> bool {
         return false;
     }
     // The start deadline counts from `not_before`.
-    (head.scheduling.not_before, head.scheduling.delay) = (now_ms, 0);
+    head.scheduling.not_before = now_ms;
+    head.scheduling.delay = 0;
     // The master reads the task again, and must not count its last failure a second time.
     head.scheduling.from.clear();
     true
@@ -157,7 +158,8 @@ impl Delays {
         timer_of: impl Fn(CompactId) -> Option<Moment>,
     ) -> Vec<(CompactId, Moment)> {
         let ClockReading { requested, received, server_ms, interval } = *reading;
-        let (requested, received) = (Moment::from(requested), Moment::from(received));
+        let requested = Moment::from(requested);
+        let received = Moment::from(received);
         let horizon = 2 * interval;
         let by_clock = self.by_clock.keys().take_while(|(at, _)| span(server_ms, *at) <= horizon);
         let by_timer = self.by_timer.keys().take_while(|(at, _)| *at <= received.plus(horizon));
@@ -196,18 +198,21 @@ mod tests {
     fn due_time(delay: u64, not_before: i64) -> Option<DueTime> {
         let stat = Stat { ctime: CREATED_MS, mtime: CREATED_MS, ..Stat::default() };
         let mut head = TaskHead::default();
-        (head.scheduling.delay, head.scheduling.not_before) = (delay, not_before);
+        head.scheduling.delay = delay;
+        head.scheduling.not_before = not_before;
         DueTime::of(&head, &stat)
     }
 
     /// Adds a task, applies a reading that was requested `after` that, and returns the time from
     /// adding the task until its timer.
     fn timer(due: Option<DueTime>, after: Duration, server_ms: i64) -> Duration {
-        let (mut delays, start) = (Delays::default(), Instant::now());
+        let mut delays = Delays::default();
+        let start = Instant::now();
         let task = CompactId::parse("t-1").expect("valid task ID");
         let before = Moment::from(start + due.expect("a delay").wait);
         delays.insert(task, before, due, start.into());
-        let (requested, received) = (start + after, start + after);
+        let requested = start + after;
+        let received = start + after;
         let reading = ClockReading { requested, received, server_ms, interval: SECOND };
         delays.follow_clock(&reading, |_| Some(before));
         let timer = delays.next_timer().expect("a timer");

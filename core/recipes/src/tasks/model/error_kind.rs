@@ -35,7 +35,9 @@ impl FoundTask {
 /// The limit applies to the pattern, so that the length of those parts cannot move its end.
 pub(crate) fn pattern_of(message: &str) -> String {
     let line = message.lines().next().unwrap_or_default();
-    let (mut pattern, mut quote, mut previous) = (Vec::new(), None, "");
+    let mut pattern = Vec::new();
+    let mut quote = None;
+    let mut previous = "";
     for word in line.split_whitespace() {
         let unclosed = match quote {
             Some(_) => Some(word),
@@ -70,8 +72,8 @@ fn is_value(word: &str) -> bool {
 
 fn is_code(previous: &str, word: &str) -> bool {
     let is_punctuation = |c: char| !c.is_alphanumeric();
-    let (previous, word) =
-        (previous.trim_matches(is_punctuation), word.trim_matches(is_punctuation));
+    let previous = previous.trim_matches(is_punctuation);
+    let word = word.trim_matches(is_punctuation);
     let previous = previous.to_ascii_lowercase();
     let has_prefix =
         !is_value(&previous) && CODE_PREFIXES.iter().any(|it| previous.starts_with(it));

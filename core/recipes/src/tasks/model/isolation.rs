@@ -154,8 +154,10 @@ mod tests {
 
     fn unlimited_suspect(attempt: u32, cause: Cause) -> TaskHead {
         let mut head = TaskHead { attempt, ..TaskHead::default() };
-        (head.options.max, head.scheduling.apart) = (Some(UNLIMITED_ATTEMPTS), MIN_APART_MS);
-        let (reason, trace) = (String::new(), String::new());
+        head.options.max = Some(UNLIMITED_ATTEMPTS);
+        head.scheduling.apart = MIN_APART_MS;
+        let reason = String::new();
+        let trace = String::new();
         head.history.last = Some(LastFailure { cause, reason, trace });
         head
     }

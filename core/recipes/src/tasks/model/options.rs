@@ -542,7 +542,8 @@ impl TaskOptions {
         let all = all.map(|(at, task)| Ok((&**at, input_id(task.as_str())?)));
         let all = all.collect::<Result<Vec<_>, Error>>()?;
         let placeholders = find_placeholders(payload, &all).map_err(invalid_argument)?;
-        let (after, (inputs, outcomes)) = (self.after_ids()?, all.split_at(self.inputs.len()));
+        let after = self.after_ids()?;
+        let (inputs, outcomes) = all.split_at(self.inputs.len());
         let required: BTreeSet<_> = inputs.iter().map(|it| it.1).chain(after.clone()).collect();
         let links = Links::new(placeholders, after, &self.on_failure)
             .with_outcomes(outcomes.iter().map(|it| it.1).filter(|it| !required.contains(it)))

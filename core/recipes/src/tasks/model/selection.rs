@@ -91,7 +91,8 @@ impl JobSelection {
 
     /// Checks every condition except the state, which can take further reads.
     pub(crate) fn has_record(&self, job: &FoundTask) -> bool {
-        let (error_type, (name, pattern)) = (job.head.history.error_type(), &self.failure);
+        let error_type = job.head.history.error_type();
+        let (name, pattern) = &self.failure;
         self.names.as_ref().is_none_or(|names| names.iter().any(|it| it == job.function()))
             && (self.error_types.is_empty() || self.error_types.iter().any(|it| it == error_type))
             && name.as_deref().is_none_or(|name| Some(name) == job.error_name())

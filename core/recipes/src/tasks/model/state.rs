@@ -158,7 +158,8 @@ pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
             }
         },
         TaskState::Assigned => {
-            let (id, czxid) = (&task.id, task.stat.czxid);
+            let id = &task.id;
+            let czxid = task.stat.czxid;
             let was_started = !head.counts_from_start()
                 || facts.holder.is_some_and(|it| it.starts.covers(id, czxid));
             // A worker that returns under the same ID does not resume its earlier assignments.

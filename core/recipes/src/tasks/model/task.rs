@@ -81,7 +81,9 @@ impl FoundTask {
     ) -> Self {
         let is_finished = matches!(place, TaskState::Done | TaskState::Dead);
         let head = TaskHead::without_deadlines();
-        let (payload, result, ended_ms) = (None, None, is_finished.then_some(stat.ctime));
+        let payload = None;
+        let result = None;
+        let ended_ms = is_finished.then_some(stat.ctime);
         let mut found = FoundTask {
             id,
             place,
@@ -96,7 +98,8 @@ impl FoundTask {
             former_inputs: Vec::new(),
         };
         if let Err(reason) = found.read_record(&data) {
-            let (cause, trace) = (Cause::Unreadable, String::new());
+            let cause = Cause::Unreadable;
+            let trace = String::new();
             found.head.history.last = Some(LastFailure { cause, reason, trace });
             found.payload = Some((data.clone(), data.len()));
         }
@@ -134,19 +137,23 @@ impl FoundTask {
                 let last = LastFailure { cause, reason, trace };
                 let task = task.map_or_else(|| self.head.clone(), |task| task.unmarked());
                 let history = task.history.with_failure(last, error_type);
-                (self.head, self.worker) = (TaskHead { attempt, history, ..task }, worker);
+                self.head = TaskHead { attempt, history, ..task };
+                self.worker = worker;
                 payload
             }
             TaskState::Done => {
                 let (done, result) = decode::<ResultHead>(data)?;
                 self.record_end(done.ended);
                 let TaskHead { attempt, options, history, .. } = &mut self.head;
-                (*attempt, history.submitted, history.started) =
-                    (done.attempt, done.submitted, done.started);
+                *attempt = done.attempt;
+                history.submitted = done.submitted;
+                history.started = done.started;
                 options.needs = Needs::new(&done.name, &[]);
-                (options.key, options.metadata) = (done.key, done.metadata);
+                options.key = done.key;
+                options.metadata = done.metadata;
                 self.payload = done.args.map(|kept| (Bytes::from(kept.text), kept.bytes));
-                (self.worker, self.result) = (done.worker, Some(result));
+                self.worker = done.worker;
+                self.result = Some(result);
                 self.former_inputs = done.inputs;
                 return Ok(());
             }
@@ -164,7 +171,8 @@ impl FoundTask {
         let history = std::mem::take(&mut self.head.history);
         let trace = history.last.as_ref().map(|last| last.trace.clone()).unwrap_or_default();
         let last = LastFailure { cause: Cause::Cancelled, reason: mark.reason, trace };
-        (self.head.history, self.sequel) = (history.with_failure(last, None), Some(mark.then));
+        self.head.history = history.with_failure(last, None);
+        self.sequel = Some(mark.then);
         match mark.then {
             Sequel::Retry => self.head.attempt = 1,
             _ => self.ended_ms = Some(mark.at),

@@ -156,7 +156,8 @@ impl Restrictions {
         let [own_usage, function_usage] = &self.usage;
         if let Some(counted) = of_function.filter(|counted| function_usage.exhausts(&counted.limit))
         {
-            let (name, limit) = (head.options.needs.function(), self.control.limit());
+            let name = head.options.needs.function();
+            let limit = self.control.limit();
             let cancelled = function_usage.describe_cancelled(&counted.limit);
             return Some(format!("{name} has reached its limit of {limit}{cancelled}"));
         }

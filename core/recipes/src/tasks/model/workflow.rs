@@ -107,7 +107,8 @@ impl Workflow {
         for input in own.iter().flat_map(|task| self.dependencies(*task)) {
             *dependents.entry(input).or_default() += 1;
         }
-        let (mut stages, mut stage) = (Vec::new(), vec![self.root]);
+        let mut stages = Vec::new();
+        let mut stage = vec![self.root];
         dependents.remove(&self.root);
         while !stage.is_empty() {
             let mut next = Vec::new();
@@ -139,7 +140,8 @@ fn reachable<Next: Iterator<Item = CompactId>>(
     starts: impl IntoIterator<Item = CompactId>,
     next: impl Fn(CompactId) -> Next,
 ) -> BTreeSet<CompactId> {
-    let (mut found, mut todo) = (BTreeSet::new(), Vec::from_iter(starts));
+    let mut found = BTreeSet::new();
+    let mut todo = Vec::from_iter(starts);
     while let Some(task) = todo.pop() {
         if found.insert(task) {
             todo.extend(next(task));

@@ -48,8 +48,8 @@ impl CallReceiptStore<'_> {
     /// Returns `CLAIM_LOST` if the parent can no longer submit tasks. Also fails if a request does.
     pub(crate) async fn look_up(&self, names: &[&str]) -> Result<Vec<Option<TaskId>>, Error> {
         let &CallReceiptStore { client, layout, parent } = self;
-        let (synced, folder) =
-            (client.sync(layout.root()), client.exists(&layout.receipts_of(parent)));
+        let synced = client.sync(layout.root());
+        let folder = client.exists(&layout.receipts_of(parent));
         none_if_missing(synced.await)?;
         match folder.await? {
             Some(stat) if stat.version == 0 => {}
@@ -70,7 +70,8 @@ impl CallReceiptStore<'_> {
         let checks =
             stream::iter(checks).buffer_unordered(window(client, MAX_IN_FLIGHT).div_ceil(4));
         checks.try_collect::<()>().await?;
-        let (mut incomplete, mut since) = (HashSet::new(), i64::MAX);
+        let mut incomplete = HashSet::new();
+        let mut since = i64::MAX;
         for (name, receipt) in names.iter().zip(&receipts) {
             if let Some((_, stat)) = receipt.as_ref().filter(|(data, _)| parse(data).is_none()) {
                 incomplete.insert(*name);
@@ -159,7 +160,8 @@ impl CallReceiptStore<'_> {
 
     /// Deletes all receipts of the parent. Each write is guarded by `check`.
     pub(crate) async fn delete_all(&self, check: Option<&MultiOp>) -> Result<(), Error> {
-        let (client, folder) = (self.client, self.layout.receipts_of(self.parent));
+        let client = self.client;
+        let folder = self.layout.receipts_of(self.parent);
         let commit =
             |ops: Vec<MultiOp>| client.multi(check.cloned().into_iter().chain(ops).collect());
         if client.exists(&folder).await?.is_none() {

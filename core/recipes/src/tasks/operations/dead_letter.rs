@@ -264,8 +264,10 @@ impl NewDeadLetter<'_> {
 
     pub(crate) fn head(&self) -> DeadHead {
         let mut task = self.head.clone();
-        (task.scheduling.progress, task.scheduling.from) = (false, String::new());
-        (task.history.last, task.history.last_error_type) = (None, None);
+        task.scheduling.progress = false;
+        task.scheduling.from = String::new();
+        task.history.last = None;
+        task.history.last_error_type = None;
         DeadHead {
             attempt: self.head.attempt,
             worker: self.worker.to_owned(),
@@ -291,7 +293,8 @@ impl DeadHead {
         task: &TaskId,
         payload: &[u8],
     ) -> Vec<MultiOp> {
-        let (path, record) = (layout.dead_letter(task), encode(self, payload));
+        let path = layout.dead_letter(task);
+        let record = encode(self, payload);
         let version = self.task.as_ref().map_or(0, |task| task.history.letter_version.into());
         creator.versioned_ops(path, record, version)
     }
@@ -316,7 +319,8 @@ pub(crate) fn unreadable_letter_op(
     data: &Bytes,
     reason: String,
 ) -> MultiOp {
-    let (cause, ended) = (Cause::Unreadable, now(client));
+    let cause = Cause::Unreadable;
+    let ended = now(client);
     let head = DeadHead { reason, cause, ended, ..DeadHead::default() };
     creator.persistent_op(layout.dead_letter(task), encode(&head, data))
 }

@@ -84,7 +84,8 @@ pub(crate) async fn ending(
     layout: &Layout,
     task: &TaskId,
 ) -> Result<Ending, Error> {
-    let (found, number) = (Discards::read(client, layout).await?, task.sequence());
+    let found = Discards::read(client, layout).await?;
+    let number = task.sequence();
     Ok(match found.filter(|_| !is_planted(client, Failpoint::AfterNeedsResult)) {
         Some((list, _)) if list.contains(number) && number < list.joined_until => Ending::Unknown,
         Some((list, _)) if !list.contains(number) && is_issued(client, layout, task).await? => {

@@ -61,7 +61,8 @@ where
     let found = FailureTask::of(task, letter).filter(|_| !is_skipped);
     let Some(FailureTask { mut head, payload, policy }) = found else { return commit(ops).await };
     head.id = unique_id(client);
-    let (mut backoff, mut guards_key) = (Backoff::new(), true);
+    let mut backoff = Backoff::new();
+    let mut guards_key = true;
     loop {
         let mut all = ops.clone();
         let new = (&head, &payload, policy);

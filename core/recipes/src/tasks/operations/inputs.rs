@@ -50,7 +50,8 @@ pub(crate) fn missing_input(input: CompactId) -> String {
 /// Records that the queue has a workflow, so that replays keep the IDs by which tasks know each
 /// other. A rejection is ignored, because a workflow must continue in a full queue.
 pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Error> {
-    let (path, is_skipped) = (layout.keep_ids(), is_planted(client, Failpoint::ReplayRenames));
+    let path = layout.keep_ids();
+    let is_skipped = is_planted(client, Failpoint::ReplayRenames);
     let create = || async {
         if is_skipped || client.exists(&path).await?.is_some() {
             return Ok(());
@@ -85,7 +86,8 @@ pub(crate) async fn check_inputs(
     if !tasks.iter().any(|(head, _)| head.options.links.has_dependencies()) {
         return Ok(());
     }
-    let (mut client, mut backoff) = (client.clone(), Backoff::new());
+    let mut client = client.clone();
+    let mut backoff = Backoff::new();
     loop {
         let mut expired = Vec::new();
         let check = async {
@@ -131,7 +133,8 @@ async fn find_missing(
     let outputs: FxHashSet<_> =
         tasks.iter().flat_map(|(head, _)| head.options.links.outputs()).collect();
     let check = |input: &CompactId| {
-        let (task, needs_result) = (input.expand(), outputs.contains(input));
+        let task = input.expand();
+        let needs_result = outputs.contains(input);
         async move {
             let exists = exists(client, layout, &task).await?;
             let is_expired =
@@ -203,7 +206,8 @@ pub(crate) fn insert_results(
     if payload.len() + inserted > MAX_RESOLVED_BYTES {
         return Err(too_large());
     }
-    let (mut resolved, mut copied) = (Vec::with_capacity(payload.len() + inserted), 0);
+    let mut resolved = Vec::with_capacity(payload.len() + inserted);
+    let mut copied = 0;
     for &(at, input) in placeholders {
         let rest = payload.get(at..).filter(|_| at >= copied);
         if !rest.is_some_and(|rest| rest.starts_with(PLACEHOLDER)) {
@@ -242,8 +246,11 @@ impl HeldTask {
     ) -> Result<FxHashMap<CompactId, Bytes>, Unresolved> {
         let inputs = self.head.options.links.outputs();
         let get = |input: CompactId| bulk::get(client, &self.layout.result(&input.expand()));
-        let (mut unsent, mut in_flight) = (inputs.iter().copied(), VecDeque::new());
-        let (mut results, mut bytes, mut failed) = (FxHashMap::default(), 0_usize, Vec::new());
+        let mut unsent = inputs.iter().copied();
+        let mut in_flight = VecDeque::new();
+        let mut results = FxHashMap::default();
+        let mut bytes = 0_usize;
+        let mut failed = Vec::new();
         loop {
             while in_flight.len() < MAX_IN_FLIGHT
                 && let Some(input) = unsent.next()

@@ -107,7 +107,8 @@ pub(crate) async fn locate(
 ) -> Result<Option<Location>, Error> {
     // The server answers in order, so the reads follow the `sync`.
     let mut synced = Some(client.sync(layout.root()));
-    let (mut workers, mut pass) = (Vec::new(), 0);
+    let mut workers = Vec::new();
+    let mut pass = 0;
     loop {
         let is_exact = pass >= FIRST_EXACT_PASS;
         if !is_exact && workers.len() > MAX_PROBED_SINGLY {
@@ -136,7 +137,8 @@ pub(crate) async fn locate(
             return Ok(None);
         }
         listed.sort_unstable();
-        (workers, pass) = (listed, pass.saturating_add(1));
+        workers = listed;
+        pass = pass.saturating_add(1);
     }
 }
 

@@ -33,8 +33,8 @@ pub(crate) async fn may_mark(
     worker: &str,
     assignment: &Stat,
 ) -> Result<bool, Error> {
-    let (found, listed) =
-        (client.get(&layout.worker(worker)), client.get_children(&layout.master()));
+    let found = client.get(&layout.worker(worker));
+    let listed = client.get_children(&layout.master());
     let is_known = none_if_unreadable(found.await)?.is_some_and(|(data, stat)| {
         stat.czxid < assignment.czxid && worker_head(&data).is_some_and(|head| head.marks)
     });
@@ -127,7 +127,9 @@ impl MarkedTask {
         stat: &Stat,
         mark: Mark,
     ) -> MarkedTask {
-        let (task, worker, head) = (task.clone(), worker.to_owned(), head.unmarked());
+        let task = task.clone();
+        let worker = worker.to_owned();
+        let head = head.unmarked();
         MarkedTask { task, worker, mark, head, payload, stat: *stat }
     }
 
@@ -136,7 +138,8 @@ impl MarkedTask {
     /// They leave an odd version. A later assignment of the task starts at an even one, so a write
     /// that was meant for this assignment does not match it.
     pub(crate) fn write_ops(&self, layout: &Layout) -> Vec<MultiOp> {
-        let (path, version) = (layout.assignment(&self.worker, &self.task), self.stat.version);
+        let path = layout.assignment(&self.worker, &self.task);
+        let version = self.stat.version;
         let record = encode(&self.head.clone().marked(self.mark.clone()), &self.payload);
         match version % 2 {
             0 => vec![MultiOp::set(path, record, version)],
@@ -181,7 +184,8 @@ impl MarkedTask {
         let MarkedTask { task, worker, mark, head, payload, stat } = self;
         let mut letter = self.letter(now(client));
         letter.head.stopped = has_stopped;
-        let (mut ops, mut key) = (guard.to_vec(), None);
+        let mut ops = guard.to_vec();
+        let mut key = None;
         ops.push(MultiOp::delete(layout.assignment(worker, task), stat.version));
         match mark.then {
             Sequel::Letter => {

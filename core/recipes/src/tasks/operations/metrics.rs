@@ -165,8 +165,10 @@ pub(crate) async fn latencies(
     layout: &Layout,
 ) -> Result<(Latency, Latency, u64), Error> {
     let (tasks, total) = newest(client, layout.results(), SAMPLE_SIZE).await?;
-    let (mut waited, mut worked) = (Vec::new(), Vec::new());
-    let (mut bytes, mut count) = (0, 0);
+    let mut waited = Vec::new();
+    let mut worked = Vec::new();
+    let mut bytes = 0;
+    let mut count = 0;
     for batch in tasks.chunks(window(client, MAX_IN_FLIGHT.into())) {
         if bytes > SAMPLE_BYTES {
             break;
@@ -198,7 +200,8 @@ pub(crate) async fn dead_bytes(client: &Client, layout: &Layout) -> Result<u64, 
     let (tasks, total) = newest(client, layout.dead(), MAX_IN_FLIGHT).await?;
     let last = tasks.iter().take(window(client, MAX_IN_FLIGHT.into()));
     let stats: Vec<_> = last.map(|task| client.exists(&layout.dead_letter(task))).collect();
-    let (mut bytes, mut count) = (0, 0);
+    let mut bytes = 0;
+    let mut count = 0;
     for reply in join_all(stats).await {
         if let Some(stat) = none_if_unreadable(reply)?.flatten() {
             bytes += usize::try_from(stat.data_length).unwrap_or(0);

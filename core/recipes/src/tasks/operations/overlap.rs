@@ -48,7 +48,8 @@ pub(crate) struct LatestTasks<'a> {
 
 impl<'a> LatestTasks<'a> {
     pub(crate) fn new(client: &'a Client, layout: &'a Layout) -> LatestTasks<'a> {
-        let (needs_search, searches) = (AtomicBool::new(true), Semaphore::new(1));
+        let needs_search = AtomicBool::new(true);
+        let searches = Semaphore::new(1);
         LatestTasks { client, layout, by_schedule: Mutex::default(), needs_search, searches }
     }
 

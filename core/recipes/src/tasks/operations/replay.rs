@@ -35,7 +35,8 @@ pub(crate) async fn replay_many(
 ) -> Vec<Result<TaskId, Error>> {
     // The caller may have learned of a workflow from another server.
     let has_workflow = || async {
-        let (synced, marker) = (client.sync(layout.root()), client.exists(&layout.keep_ids()));
+        let synced = client.sync(layout.root());
+        let marker = client.exists(&layout.keep_ids());
         none_if_missing(synced.await)?;
         Ok(marker.await?.is_some())
     };

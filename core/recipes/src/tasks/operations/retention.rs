@@ -113,7 +113,8 @@ impl RetentionSweep {
         {
             let kept = found.map_or(0, |stat| stat.num_children);
             if kept >= WARN_THRESHOLD {
-                let (root, advice) = (self.layout.root(), "keep_results_ms (in Rust, retention)");
+                let root = self.layout.root();
+                let advice = "keep_results_ms (in Rust, retention)";
                 tracing::warn!(
                     root,
                     kept,
@@ -131,10 +132,12 @@ impl RetentionSweep {
     /// Returns an error if the session ends. If the server rejects a deletion, the remaining
     /// records are still tried, and the first rejection is returned.
     pub(crate) async fn sweep(&self, kind: RecordKind, age: Duration) -> Result<u64, Error> {
-        let (client, before_ms) = (&self.client, now(&self.client).saturating_sub(millis(age)));
+        let client = &self.client;
+        let before_ms = now(&self.client).saturating_sub(millis(age));
         let mut listing = Listing::ascending(kind.parent_path(&self.layout), BATCH_LEN);
-        let (mut tasks, mut deleted, mut backoff) =
-            (Vec::new(), Deleted::default(), Backoff::new());
+        let mut tasks = Vec::new();
+        let mut deleted = Deleted::default();
+        let mut backoff = Backoff::new();
         while !(tasks.is_empty() && listing.is_finished()) {
             let step = async {
                 if tasks.is_empty() {

@@ -182,7 +182,8 @@ impl<'a> Retry<'a> {
 
     /// Retries those of `tasks` that are cancelled but have no dead letter yet.
     async fn revive_stopping(&mut self, tasks: &[TaskId]) -> Result<(), Error> {
-        let (client, layout) = (self.client, self.layout);
+        let client = self.client;
+        let layout = self.layout;
         let paths = || tasks.iter().map(|task| layout.dead_letter(task)).collect();
         let read = || read_each(client, paths(), Client::exists);
         let letters = retry_on_disconnect(client, read).await?;
@@ -226,7 +227,9 @@ impl<'a> Retry<'a> {
     }
 
     async fn fate(&self, task: CompactId) -> Result<Fate, Error> {
-        let (client, layout, id) = (self.client, self.layout, task.expand());
+        let client = self.client;
+        let layout = self.layout;
+        let id = task.expand();
         Ok(match read_dead(client, layout, id.clone()).await? {
             Some(mut letter) => {
                 if is_planted(client, Failpoint::ReviveCancelled) && letter.is_cancelled() {
@@ -302,8 +305,10 @@ impl<'a> Retry<'a> {
 
     /// Collects `todo` and the tasks that have failed because of them, until a multi is full.
     async fn plan(&mut self, mut todo: VecDeque<Candidate>) -> Result<Batch, Error> {
-        let (client, layout) = (self.client, self.layout);
-        let (mut batch, mut exclusion) = (Batch::default(), Exclusion::new(client, layout));
+        let client = self.client;
+        let layout = self.layout;
+        let mut batch = Batch::default();
+        let mut exclusion = Exclusion::new(client, layout);
         while !todo.is_empty() {
             let creator = layout.creator(client).await?;
             let mut found = self.read_next(&mut todo, &batch).await?;
@@ -331,7 +336,8 @@ impl<'a> Retry<'a> {
                 }
                 batch.ops.extend(ops);
                 batch.keys.extend(key);
-                let (czxid, dependents) = (letter.stat.czxid, letter.head.dependents);
+                let czxid = letter.stat.czxid;
+                let dependents = letter.head.dependents;
                 batch.members.insert(task, Member { motive, czxid, dependents });
                 todo.extend(self.dependents(task, dependents).await?);
             }
@@ -352,7 +358,8 @@ impl<'a> Retry<'a> {
         for (task, _) in &candidates {
             reads.push(read_dead(self.client, self.layout, task.expand()));
         }
-        let (mut found, mut seen) = (VecDeque::new(), BTreeSet::new());
+        let mut found = VecDeque::new();
+        let mut seen = BTreeSet::new();
         for (candidate @ (task, motive), letter) in
             candidates.into_iter().zip(try_join_all(reads).await?)
         {
@@ -430,7 +437,8 @@ impl DeadTask {
             // Retention relies on submission times that ascend with the IDs.
             head.history.submitted = task.history.submitted;
             head.history.due = now_ms;
-            (head.id, head.scheduling.turn) = (task.id.clone(), task.scheduling.turn);
+            head.id = task.id.clone();
+            head.scheduling.turn = task.scheduling.turn;
         }
         head.history.letter_version = self.next_version();
         head
@@ -445,7 +453,8 @@ impl DeadTask {
         layout: &Layout,
         head: &TaskHead,
     ) -> Vec<MultiOp> {
-        let (path, version) = (layout.dead_letter(&self.task), self.stat.version);
+        let path = layout.dead_letter(&self.task);
+        let version = self.stat.version;
         let mut ops = vec![MultiOp::Check { path: path.clone(), version }];
         ops.extend(creator.task_ops(layout.task(&self.task), head, &self.payload));
         ops.push(MultiOp::delete(path, version));

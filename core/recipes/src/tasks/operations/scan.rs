@@ -169,7 +169,8 @@ impl<'a> Scan<'a> {
             }
             // One listing takes fewer requests than a search for each task.
             let mut scan = Scan::new(self.client, self.layout, &self.places).among(moved);
-            (scan.workers, scan.is_watching) = (self.workers.clone(), self.is_watching);
+            scan.workers = self.workers.clone();
+            scan.is_watching = self.is_watching;
             moved = Vec::new();
             while let Some(page) = scan.next_page().await? {
                 moved.extend(self.read_in_place(&page, &mut found).await?);
@@ -267,7 +268,8 @@ impl<'a> Scan<'a> {
 
     /// Repeats a pass over the next page until it is exact.
     async fn list_exactly(&mut self) -> Result<Page, Error> {
-        let (mut backoff, mut passes) = (Backoff::with_max_delay(MAX_RETRY_DELAY), 0);
+        let mut backoff = Backoff::with_max_delay(MAX_RETRY_DELAY);
+        let mut passes = 0;
         loop {
             let page = match self.list().await {
                 Ok(page) => page,
@@ -301,7 +303,8 @@ impl<'a> Scan<'a> {
 
     /// Lists the next page under every parent, with pipelined requests.
     async fn list(&mut self) -> Result<Page, Error> {
-        let (client, layout) = (self.client, self.layout);
+        let client = self.client;
+        let layout = self.layout;
         let has_workers = self.places.contains(&Assigned);
         if has_workers && self.workers.is_none() {
             self.set_workers(client.get_children(&layout.assign()).await)?;

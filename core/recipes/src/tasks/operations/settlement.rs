@@ -141,7 +141,8 @@ impl Misfit {
         mut next: TaskHead,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        (next.scheduling.from, next.scheduling.unstarted) = (task.worker.clone(), true);
+        next.scheduling.from = task.worker.clone();
+        next.scheduling.unstarted = true;
         next.history.declined_by.clone_from(&self.declined_by);
         if self.is_delayed {
             next.scheduling.delay = REPEAT_DELAY_MS;
@@ -217,7 +218,9 @@ pub(crate) struct AttemptFailure {
 impl AttemptFailure {
     /// Creates a retryable failure without a stack trace.
     pub(crate) fn new(cause: Cause, reason: String, max_attempts: u32) -> AttemptFailure {
-        let (trace, error_type, delay_ms) = (String::new(), None, None);
+        let trace = String::new();
+        let error_type = None;
+        let delay_ms = None;
         AttemptFailure {
             cause,
             reason,
@@ -322,7 +325,9 @@ impl HeldTask {
         let head = || {
             let mut head = self.head.clone();
             let Scheduling { progress: has_progress, offer, ordinary, .. } = &mut head.scheduling;
-            (*has_progress, *offer, *ordinary) = (progress, false, false);
+            *has_progress = progress;
+            *offer = false;
+            *ordinary = false;
             head
         };
         match settlement {
@@ -333,7 +338,8 @@ impl HeldTask {
                 ops
             }
             Settlement::Forwarded(other) => {
-                let (mut next, forward) = (head(), Some((*other, self.worker.clone())));
+                let mut next = head();
+                let forward = Some((*other, self.worker.clone()));
                 next.options.links = next.options.links.with_forward(forward);
                 creator.task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
@@ -353,7 +359,8 @@ impl HeldTask {
     }
 
     fn result_head(&self, result: &[u8], now_ms: i64) -> ResultHead {
-        let (head, name) = (&self.head, self.head.options.needs.function());
+        let head = &self.head;
+        let name = self.head.options.needs.function();
         ResultHead {
             attempt: head.attempt,
             worker: self.worker.clone(),
@@ -615,7 +622,9 @@ impl HeldTask {
         if let Settlement::Failed(AttemptFailure { cause: Cause::Failed, reason, trace, .. }) =
             settlement
         {
-            let (task, attempt, worker) = (&self.task, self.head.attempt, &self.worker);
+            let task = &self.task;
+            let attempt = self.head.attempt;
+            let worker = &self.worker;
             let separator = if trace.is_empty() { "" } else { "\n" };
             let message = format!("an attempt failed: {reason}{separator}{trace}");
             tracing::warn!(target: FAILED_ATTEMPT, %task, attempt, worker, "{message}");
@@ -653,7 +662,8 @@ impl HeldTask {
     /// # Errors
     /// Returns the same errors as [`HeldTask::settle`].
     pub(crate) async fn was_committed(&self, client: &Client) -> Result<(), Error> {
-        let (settlement, path) = (Settlement::Done(Bytes::new()), self.path());
+        let settlement = Settlement::Done(Bytes::new());
+        let path = self.path();
         let mut state = self.shared.state.lock().await;
         loop {
             match self.read_claim_status(client, &settlement, &mut state).await? {
@@ -709,7 +719,8 @@ impl HeldTask {
                 if let Some(marked) = MarkedTask::decode(&self.task, &self.worker, &data, &stat) {
                     return Ok(ClaimStatus::Cancelled(Box::new(marked)));
                 }
-                (state.version, state.progress) = (stat.version, true);
+                state.version = stat.version;
+                state.progress = true;
             }
             return Ok(ClaimStatus::Held);
         }
@@ -753,7 +764,8 @@ fn result_ops(
     head: &ResultHead,
     result: &[u8],
 ) -> Vec<MultiOp> {
-    let (record, is_marked) = (encode(head, result), head.keep > 0);
+    let record = encode(head, result);
+    let is_marked = head.keep > 0;
     let mut ops = creator.versioned_ops(layout.result(task), record, is_marked.into());
     ops.extend(is_marked.then(|| MultiOp::set(layout.results(), "", -1)));
     ops

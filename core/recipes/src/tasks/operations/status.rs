@@ -183,13 +183,15 @@ impl StateReader {
         mut batch_len: usize,
         assigned: &OnceCell<HashSet<String>>,
     ) -> Result<Inputs, Error> {
-        let (mut inputs, is_waiting) = (Inputs::default(), task.place == TaskState::Waiting);
+        let mut inputs = Inputs::default();
+        let is_waiting = task.place == TaskState::Waiting;
         let mut awaited = if is_waiting { task.head.awaited() } else { Vec::new() };
         while inputs.pending.is_none() && !awaited.is_empty() {
             // The newest inputs tend to finish last.
             let batch = awaited.split_off(awaited.len().saturating_sub(batch_len));
-            let (links, mut may_have_failed, mut may_have_expired) =
-                (&task.head.options.links, Vec::new(), Vec::new());
+            let links = &task.head.options.links;
+            let mut may_have_failed = Vec::new();
+            let mut may_have_expired = Vec::new();
             for (input, result) in batch.iter().zip(self.stats(&batch, RecordKind::Done).await?) {
                 match result {
                     None if links.accepts_failure_of(*input) => may_have_failed.push(*input),
@@ -308,7 +310,9 @@ impl StateReader {
             ids.swap(0, at);
         }
         let unread: Vec<_> = ids.iter().take(MAX_WORKERS_READ).map(String::as_str).collect();
-        let (heads, mut workers, mut is_served) = (HeadReader::default(), Vec::new(), false);
+        let heads = HeadReader::default();
+        let mut workers = Vec::new();
+        let mut is_served = false;
         let (first, others) = unread.split_at(unread.len().min(1));
         for batch in [first, others] {
             for (id, read) in batch.iter().zip(heads.read(client, &layout.workers(), batch).await) {

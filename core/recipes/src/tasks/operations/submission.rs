@@ -153,7 +153,9 @@ impl<'a> Submission<'a> {
             // If the servers' time is unknown, readers use the creation time of the task's znode.
             head.history.submitted = client.server_ms().unwrap_or(0);
         }
-        let (mut todo, mut unread_keys, mut repeats) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let mut todo = BTreeSet::new();
+        let mut unread_keys = Vec::new();
+        let mut repeats = Vec::new();
         let mut first_use = HashMap::new();
         for (index, key) in items.iter().map(|(head, _)| &head.options.key).enumerate() {
             let first = if key.is_empty() { index } else { *first_use.entry(key).or_insert(index) };
@@ -258,7 +260,9 @@ impl<'a> Submission<'a> {
 
     /// Sends the pending tasks that are admitted until a request fails, and waits for all replies.
     async fn create_tasks(&mut self) -> Result<(), Error> {
-        let (client, layout, sequencer) = (&self.client.clone(), self.layout, self.sequencer);
+        let client = &self.client.clone();
+        let layout = self.layout;
+        let sequencer = self.sequencer;
         // The keys and the ACL are read while the submission waits for its turn.
         let turn = sequencer.take_turn(client, layout, self.refuted);
         let (used_keys, turn, acl) =
@@ -285,7 +289,8 @@ impl<'a> Submission<'a> {
         }
         let admitted = self.admit(&mut turn.admission).await;
         let marker = admitted.inspect_err(|refusal| turn.record_error(refusal))?;
-        (self.checkpoint, self.refuted) = (checkpoint, None);
+        self.checkpoint = checkpoint;
+        self.refuted = None;
         // These reads are pipelined ahead of the creates, so they add no round trip.
         let refresh = sequencer.claim_refresh().then(|| Checkpoint::read(client, layout));
         let sent = self.send_all(&creator, marker, Submission::next_creation, turn).await;
@@ -360,10 +365,13 @@ impl<'a> Submission<'a> {
 
     /// Applies the policies of the next tasks whose idempotence key is in use.
     async fn resolve_keys(&mut self) -> Result<(), Error> {
-        let (client, layout) = (&self.client, self.layout);
+        let client = &self.client;
+        let layout = self.layout;
         let indices: Vec<_> = self.duplicates.iter().take(MAX_KEYS_PER_STEP).copied().collect();
         indices.iter().for_each(|index| _ = self.first_holders.entry(*index).or_default());
-        let (items, policies, holders) = (&self.items, &self.policies, &self.first_holders);
+        let items = &self.items;
+        let policies = &self.policies;
+        let holders = &self.first_holders;
         let resolve = |index: usize| {
             let (head, payload) = &items[index];
             let policy = policies.get(index).copied().unwrap_or_default();
@@ -372,7 +380,8 @@ impl<'a> Submission<'a> {
         let requests = window(client, MAX_KEYS_IN_FLIGHT * REQUESTS_PER_KEY);
         let mut resolutions =
             stream::iter(indices).map(resolve).buffered(requests.div_ceil(REQUESTS_PER_KEY));
-        let (mut resolved, mut outcome) = (Vec::new(), Ok(()));
+        let mut resolved = Vec::new();
+        let mut outcome = Ok(());
         while outcome.is_ok()
             && let Some(resolution) = resolutions.next().await
         {
@@ -452,7 +461,8 @@ mod tests {
             let submission = Submission::new((&client, &layout), sequencer, batch).expect("valid");
             Submission { last, ..submission }.run().await
         };
-        let (stale, fresh) = (Sequencer::default(), Sequencer::default());
+        let stale = Sequencer::default();
+        let fresh = Sequencer::default();
         submit(&stale, String::new(), 1).await.expect("task number 0 should be allowed");
         submit(&fresh, String::new(), 1).await.expect("task number 1 should be allowed");
         // `stale` does not know of the second task, so its submissions create a task and only then

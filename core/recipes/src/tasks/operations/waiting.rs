@@ -65,11 +65,12 @@ impl Waiters {
         layout: &Layout,
         task: &TaskId,
     ) -> Result<(RecordKind, Option<Bytes>), Error> {
-        let (done, dead) = (layout.result(task), layout.dead_letter(task));
+        let done = layout.result(task);
+        let dead = layout.dead_letter(task);
         loop {
             let watches = (client.exists_watch_with_data(&done), client.exists_watch(&dead));
-            let ((done, mut done_watch), (dead, mut dead_watch)) =
-                (watches.0.await?, watches.1.await?);
+            let (done, mut done_watch) = watches.0.await?;
+            let (dead, mut dead_watch) = watches.1.await?;
             if let Some(kind) =
                 done.and(Some(RecordKind::Done)).or(dead.and(Some(RecordKind::Dead)))
             {
@@ -120,7 +121,8 @@ impl Waiters {
                 return Ok(letter);
             }
             let is_assigned = matches!(found, Location::Assigned { .. });
-            let (path, seen) = (found.path(layout, task), found.into_record().1);
+            let path = found.path(layout, task);
+            let seen = found.into_record().1;
             let (stat, watch) = client.exists_watch(&path).await?;
             if stat.is_some_and(|stat| stat.mzxid == seen.mzxid) {
                 wait_for_watch(client, watch).await?;

@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn name_depends_only_on_the_call_and_on_the_equal_calls_before_it() {
-        let (mut first, mut second) = (attempt(), attempt());
+        let mut first = attempt();
+        let mut second = attempt();
         let [a, b, again] = ["a", "b", "a"].map(|payload| take(&mut first, payload));
         // Releases must agree on the names, because attempts can run on different ones.
         assert_eq!(a, "t-07/6a240cc6d1604cee7a9f30a99fc45e23-0");

@@ -46,7 +46,8 @@ impl CompactId {
 
     pub(crate) fn expand(self) -> TaskId {
         let mut name = [0; 2 + MAX_DIGITS as usize];
-        let (mut position, mut start) = (self.0, name.len());
+        let mut position = self.0;
+        let mut start = name.len();
         while position > 0 {
             start -= 1;
             name[start] = b'0' + ((position - 1) % 10) as u8;

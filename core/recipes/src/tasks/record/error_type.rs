@@ -137,7 +137,8 @@ mod tests {
     #[test]
     fn stored_type_describes_only_its_own_failure() {
         for name in ["billing.Declined", ""] {
-            let (reason, trace) = ("Foo: bar".to_owned(), "line 1".to_owned());
+            let reason = "Foo: bar".to_owned();
+            let trace = "line 1".to_owned();
             let last = LastFailure { cause: Cause::Failed, reason, trace };
             let history = History::default().with_failure(last, Some(name.to_owned()));
             let head = json!(TaskHead { history, ..TaskHead::default() });

@@ -44,7 +44,8 @@ impl<'de> Visitor<'de> for HeadVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<TaskHead, A::Error> {
-        let (mut head, mut attempt) = (TaskHead::default(), None);
+        let mut head = TaskHead::default();
+        let mut attempt = None;
         while let Some(Name(name)) = map.next_key()? {
             read_field! { map, name, head.options, StoredOptions {
                 max, priority, needs, key, keep, backoff, jitter, limits, metadata, share_last,

@@ -67,7 +67,9 @@ impl TaskHead {
         let max = head.options.max.replace(head.attempt);
         head.cancelled = Some(Box::new(Mark { max, ..mark }));
         let Scheduling { offer, ordinary, progress, .. } = &mut head.scheduling;
-        (*offer, *ordinary, *progress) = (false, false, false);
+        *offer = false;
+        *ordinary = false;
+        *progress = false;
         head
     }
 
@@ -88,7 +90,8 @@ mod tests {
 
     fn marked() -> TaskHead {
         let mut head = TaskHead { attempt: 2, ..TaskHead::default() };
-        (head.options.max, head.scheduling.offer) = (Some(5), true);
+        head.options.max = Some(5);
+        head.scheduling.offer = true;
         let head = head.marked(Mark::new("obsolete", "first", 7, Sequel::Letter));
         let head = head.marked(Mark::new("obsolete", "second", 8, Sequel::Retry));
         decode(&encode(&head, b"")).expect("valid record").0

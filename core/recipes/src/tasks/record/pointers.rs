@@ -35,8 +35,11 @@ pub(crate) fn find_placeholders(
     {
         return Err(format!("two inputs have the pointer {pointer:?}"));
     }
-    let (mut found, mut pointer, mut open) = (Vec::new(), String::new(), Vec::<Container>::new());
-    let (mut at, mut is_name_next) = (0, false);
+    let mut found = Vec::new();
+    let mut pointer = String::new();
+    let mut open = Vec::<Container>::new();
+    let mut at = 0;
+    let mut is_name_next = false;
     while let Some(byte) = payload.get(at) {
         let mut end = at + 1;
         match byte {

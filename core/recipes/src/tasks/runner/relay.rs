@@ -109,7 +109,8 @@ impl Skipped {
 impl Relay {
     /// Creates a relay. The name of the table only identifies the election and the log's lines.
     pub fn new(queue: TaskQueue, table: &str, database: Database) -> Relay {
-        let (max_receipts, budget) = (DEFAULT_MAX_RECEIPTS, Budget::default());
+        let max_receipts = DEFAULT_MAX_RECEIPTS;
+        let budget = Budget::default();
         Relay { queue, table: table.to_owned(), database, max_receipts, budget }
     }
 
@@ -144,8 +145,11 @@ impl Relay {
     }
 
     async fn poll(&self, mut is_leader: watch::Receiver<bool>) -> Infallible {
-        let (mut role, mut mark, mut backoff) = (Role::default(), Mark::default(), Backoff::new());
-        let (mut skipped, mut warned_at) = (None::<Skipped>, None::<Instant>);
+        let mut role = Role::default();
+        let mut mark = Mark::default();
+        let mut backoff = Backoff::new();
+        let mut skipped = None::<Skipped>;
+        let mut warned_at = None::<Instant>;
         let [mut moved_at, mut caught_up_at, mut skipped_at] = [Instant::now(); 3];
         loop {
             let started_at = Instant::now();
@@ -222,14 +226,16 @@ impl Relay {
                 return Ok(first);
             }
         }
-        let (waiting, too_large) = (waiting.max(skipped.max_waiting), skipped.size);
+        let waiting = waiting.max(skipped.max_waiting);
+        let too_large = skipped.size;
         self.database.list(Query::List { waiting, too_large, limit }).await
     }
 
     /// Relays the listed rows in batches, up to the first batch in which a row must wait. Later
     /// rows could have the key of that row.
     async fn relay(&self, mut listed: &[Listed], mark: &mut Mark) -> Result<Progress, String> {
-        let (queue, mut progress) = (RelayedQueue(&self.queue), Progress::default());
+        let queue = RelayedQueue(&self.queue);
+        let mut progress = Progress::default();
         if !listed.is_empty() {
             self.check_ownership().await?;
         }
@@ -240,7 +246,8 @@ impl Relay {
             let rows = self.database.run(Query::Read(ids)).await?;
             let rows: Vec<_> = rows.into_iter().map(Columns::into_row).collect();
             let RowOutcomes { fates, error } = queue.submit(&rows, epoch).await;
-            let (mut stored, mut first_waiting) = (Vec::new(), None);
+            let mut stored = Vec::new();
+            let mut first_waiting = None;
             for (row, fate) in rows.into_iter().zip(fates) {
                 progress.has_moved |= fate != RowFate::Waits;
                 progress.has_found |= fate == RowFate::Found;

@@ -52,7 +52,8 @@ pub struct AppWorkerBuilder<'a> {
 
 impl<'a> AppWorkerBuilder<'a> {
     pub(super) fn new(app: &'a AppHost) -> Self {
-        let (id, capacity) = (String::new(), DEFAULT_CAPACITY);
+        let id = String::new();
+        let capacity = DEFAULT_CAPACITY;
         AppWorkerBuilder { app, id, capacity, only: None, stragglers: Stragglers::Abandoned }
     }
 

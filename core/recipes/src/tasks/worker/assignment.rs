@@ -45,7 +45,8 @@ impl WorkerOptions {
     /// Returns the worker's registration for the capacity that it advertises at the moment.
     pub(crate) fn head(&self, capacity: u32) -> WorkerHead {
         let abilities = self.abilities.clone();
-        let (records_starts, runs_ordinary) = (true, true);
+        let records_starts = true;
+        let runs_ordinary = true;
         WorkerHead {
             capacity,
             abilities,

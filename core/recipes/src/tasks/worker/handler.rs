@@ -75,9 +75,12 @@ impl Worker {
     /// # }
     /// ```
     pub async fn serve(&self, handler: impl Handler) {
-        let (host, handler) = (&**self.host(), Arc::new(handler));
-        let (mut handlers, mut running) = (JoinSet::new(), HashMap::<Id, RunningTask<'_>>::new());
-        let (mut starts, mut reports) = (FuturesUnordered::new(), FuturesUnordered::new());
+        let host = &**self.host();
+        let handler = Arc::new(handler);
+        let mut handlers = JoinSet::new();
+        let mut running = HashMap::<Id, RunningTask<'_>>::new();
+        let mut starts = FuturesUnordered::new();
+        let mut reports = FuturesUnordered::new();
         loop {
             tokio::select! {
                 event = host.next_offer() => match event {

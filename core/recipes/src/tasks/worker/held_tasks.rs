@@ -66,8 +66,10 @@ impl HeldTasks {
     /// Tells the application about `settlement` if it is a failure.
     pub(crate) fn announce_failure(&self, held_task: &HeldTask, settlement: &Settlement) {
         if let (Settlement::Failed(failure), Some(failures)) = (settlement, self.failures.get()) {
-            let (task, attempt) = (held_task.task.clone(), held_task.head.attempt);
-            let (reason, trace) = (failure.reason.clone(), failure.trace.clone());
+            let task = held_task.task.clone();
+            let attempt = held_task.head.attempt;
+            let reason = failure.reason.clone();
+            let trace = failure.trace.clone();
             failures.push(FailedAttempt { task, attempt, reason, trace });
         }
     }
@@ -107,7 +109,8 @@ impl HeldTasks {
         let advertised = |table: &TaskTable| {
             (table.usable_capacity(), table.prefetch_depth(), table.lingering_tasks().count())
         };
-        let (before, was_watched) = (advertised(&table), table.is_watched());
+        let before = advertised(&table);
+        let was_watched = table.is_watched();
         let outcome = update(&mut table);
         if advertised(&table) != before {
             self.usable.send_replace(table.usable_capacity());
@@ -132,7 +135,8 @@ impl HeldTasks {
         let interrupted = self.update(|table| table.interrupt(settle));
         self.interrupted.notify_one();
         for (task, token) in interrupted.iter().cloned() {
-            let (cause, reason) = (Cause::Vanished, reason.to_owned());
+            let cause = Cause::Vanished;
+            let reason = reason.to_owned();
             events.push(WorkerEvent::Revoked { task, token, cause, reason });
         }
         interrupted.len()

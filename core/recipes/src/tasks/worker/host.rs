@@ -127,7 +127,9 @@ impl HostHandle {
     ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
         let (started, durable) = oneshot::channel();
         self.held_tasks.update(|table| table.begin(held.task(), held.token(), Some(started)));
-        let (layout, id, task) = (self.layout.clone(), self.id.clone(), held.task().clone());
+        let layout = self.layout.clone();
+        let id = self.id.clone();
+        let task = held.task().clone();
         async move { durable.await.map_err(|_| not_held_error(&layout, &id, &task)) }
     }
 

@@ -47,7 +47,8 @@ impl Prefetch {
     /// causes watch events, so the client's limits also limit the depth.
     pub(crate) fn new(options: &Options) -> Prefetch {
         let limit = options.in_flight_limit.min(options.unread_event_limit);
-        let (max_depth, slot_time) = ((limit / 8).min(MAX_DEPTH) as u32, Duration::ZERO);
+        let max_depth = (limit / 8).min(MAX_DEPTH) as u32;
+        let slot_time = Duration::ZERO;
         Prefetch {
             max_depth,
             depth: 0,
@@ -66,7 +67,8 @@ impl Prefetch {
 
     /// Counts a task that has completed after `took`, in a worker that holds `held` tasks.
     pub(crate) fn record_finished(&mut self, took: Duration, held: usize, slots: u32) {
-        (self.finished, self.failures) = (self.finished.saturating_add(1), 0);
+        self.finished = self.finished.saturating_add(1);
+        self.failures = 0;
         self.slot_time += took;
         if 2 * held >= slots as usize + self.depth as usize {
             self.window = self.window.saturating_add(1);
@@ -90,7 +92,8 @@ impl Prefetch {
         self.long_tasks = long_tasks;
         if self.finished > 0 {
             self.depth = self.target(slots);
-            (self.finished, self.slot_time) = (0, Duration::ZERO);
+            self.finished = 0;
+            self.slot_time = Duration::ZERO;
         } else if !awaits_replies {
             self.reset();
         }
@@ -108,7 +111,10 @@ impl Prefetch {
 
     /// Stops prefetching until further tasks have turned out to be short.
     pub(crate) fn reset(&mut self) {
-        (self.depth, self.window, self.finished, self.slot_time) = (0, 0, 0, Duration::ZERO);
+        self.depth = 0;
+        self.window = 0;
+        self.finished = 0;
+        self.slot_time = Duration::ZERO;
     }
 }
 

@@ -76,7 +76,8 @@ impl Settlements {
 
     /// Returns tasks to the queue that the table has marked as being settled.
     pub(super) fn give_back(&self, tasks: Vec<(Arc<HeldTask>, Client)>) {
-        let (settlement, on_rejection) = (Settlement::Returned, OnRejection::Keep);
+        let settlement = Settlement::Returned;
+        let on_rejection = OnRejection::Keep;
         self.outbox.lock().extend(tasks.into_iter().map(|(held_task, client)| Request {
             held_task,
             client,
@@ -98,7 +99,8 @@ pub(super) struct Settler {
 impl Settler {
     /// Spawns the background task, and returns the handle that feeds it.
     pub(super) fn spawn(self) -> Settlements {
-        let (outbox, (wake, woken)) = (Arc::<Outbox>::default(), mpsc::channel(1));
+        let outbox = Arc::<Outbox>::default();
+        let (wake, woken) = mpsc::channel(1);
         // The number of held tasks bounds the work of one poll. With a cooperative budget, each
         // poll would visit all ready settlements but advance only a few.
         tokio::spawn(unconstrained(self.run(Arc::clone(&outbox), woken)));
@@ -106,7 +108,8 @@ impl Settler {
     }
 
     async fn run(self, outbox: Arc<Outbox>, mut woken: mpsc::Receiver<()>) {
-        let (mut batches, mut singles) = (Batches::new(), FuturesUnordered::new());
+        let mut batches = Batches::new();
+        let mut singles = FuturesUnordered::new();
         loop {
             tokio::select! {
                 biased;
@@ -154,7 +157,8 @@ impl Settler {
             self.held_tasks.announce_failure(&held_task, &failure);
             let failing = Box::pin(self.settle(&held_task, &client, &failure, None));
             rejection = failing.await.err().filter(is_rejection).inspect(|error| {
-                let (task, effect) = (&held_task.task, "it is held until the worker stops");
+                let task = &held_task.task;
+                let effect = "it is held until the worker stops";
                 tracing::warn!(%error, %task, "cannot fail a task; {effect}");
             });
         }
@@ -197,7 +201,8 @@ impl Settler {
         client: &Client,
         error: Error,
     ) -> Result<(), Error> {
-        let (mut client, mut current) = (client.clone(), self.current.clone());
+        let mut client = client.clone();
+        let mut current = self.current.clone();
         loop {
             let known = client.session().map(|session| session.id);
             let next = current.wait_for(|next| next.session().map(|session| session.id) != known);

@@ -104,7 +104,9 @@ impl Entry {
     fn assignment(&self) -> Assignment {
         let HeldTask { task, head, payload, czxid, .. } = &*self.held_task;
         let payload = if let Inputs::Ready(Some(it)) = &self.inputs { it } else { payload };
-        let (task, payload, name) = (task.clone(), payload.clone(), head.options.needs.function());
+        let task = task.clone();
+        let payload = payload.clone();
+        let name = head.options.needs.function();
         Assignment { task, payload, attempt: head.attempt, token: *czxid, name: name.to_owned() }
     }
 }
@@ -344,7 +346,9 @@ impl TaskTable {
         let revoked = self.remove(&task);
         let inputs =
             if held_task.has_placeholders() { Inputs::Unread } else { Inputs::Ready(None) };
-        let (held_task, stage, since) = (Arc::new(held_task), Stage::Waiting, Instant::now());
+        let held_task = Arc::new(held_task);
+        let stage = Stage::Waiting;
+        let since = Instant::now();
         let entry = Entry {
             held_task,
             client,

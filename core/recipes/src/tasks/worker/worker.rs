@@ -75,7 +75,8 @@ impl Worker {
         is_for_app: bool,
     ) -> Result<Worker, Error> {
         let options = WorkerOptions { id: resolve_id(client, &options.id)?, ..options };
-        let (layout, id) = (Layout::new(root), options.id.clone());
+        let layout = Layout::new(root);
+        let id = options.id.clone();
         let client = &client.living();
         let head = WorkerHead { marks: is_for_app, ..options.head(options.capacity) };
         let registered = register(client, &layout, &id, &head).await?;
@@ -236,7 +237,9 @@ impl Worker {
         reason: impl Into<String>,
         trace: impl Into<String>,
     ) -> Result<(), Error> {
-        let (failure, trace, delay) = (Failure::from(reason), trace.into(), Some(delay));
+        let failure = Failure::from(reason);
+        let trace = trace.into();
+        let delay = Some(delay);
         self.host
             .finish(held, HandlerOutcome::Failed { failure, trace, error_type: None, delay })
             .await

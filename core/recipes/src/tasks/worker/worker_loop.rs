@@ -146,7 +146,8 @@ impl WorkerLoop {
         registration: Registration,
         stopped: watch::Receiver<bool>,
     ) -> Result<(), Error> {
-        let (held_tasks, id) = (Arc::clone(&self.held_tasks), self.options.id.clone());
+        let held_tasks = Arc::clone(&self.held_tasks);
+        let id = self.options.id.clone();
         let settlements = self.settlements.clone();
         let outcome = tokio::select! {
             biased;
@@ -173,7 +174,8 @@ impl WorkerLoop {
         mut stopped: watch::Receiver<bool>,
     ) -> Result<(), Error> {
         loop {
-            let (own, czxid) = (registration.path().to_owned(), registration.czxid());
+            let own = registration.path().to_owned();
+            let czxid = registration.czxid();
             let failed = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => break self.shut_down(&mut registration).await,
@@ -217,7 +219,8 @@ impl WorkerLoop {
     /// Logs a warning each time the queue has been without a master in two checks in a row. A watch
     /// would wake every worker whenever a candidate joins or leaves.
     async fn warn_if_no_master(&self) -> Infallible {
-        let (client, parent) = (&self.client, self.layout.master());
+        let client = &self.client;
+        let parent = self.layout.master();
         let mut failed_checks = 0_u64;
         while let Ok(stat) = retry_on_disconnect(client, || client.exists(&parent)).await {
             if stat.is_some_and(|stat| stat.num_children > 0) {
@@ -226,7 +229,8 @@ impl WorkerLoop {
                 // A worker that accepts no tasks, for example while it stops, needs no master.
                 failed_checks += 1;
                 if failed_checks == 2 {
-                    let (worker, root) = (&self.options.id, self.layout.root());
+                    let worker = &self.options.id;
+                    let root = self.layout.root();
                     let effect = "this worker receives no tasks";
                     tracing::warn!(worker, root, "no master is running; {effect}");
                 }
@@ -241,7 +245,8 @@ impl WorkerLoop {
     fn revoke_all(&self, reason: &str) {
         for task in self.held_tasks.read(TaskTable::open_tasks) {
             if let Some(token) = self.held_tasks.update(|table| table.remove(&task)) {
-                let (cause, reason) = (Cause::Vanished, reason.to_owned());
+                let cause = Cause::Vanished;
+                let reason = reason.to_owned();
                 self.events.push(WorkerEvent::Revoked { task, token, cause, reason });
             }
         }
@@ -253,10 +258,12 @@ impl WorkerLoop {
     /// If the old session is still alive, the old registration is deleted first, so that the master
     /// reclaims its tasks.
     async fn reregister(&mut self, old: &mut Registration) -> Result<Registration, Error> {
-        let (is_paused, old_client) = (*self.owns_pause_marker.get_mut(), self.client.clone());
+        let is_paused = *self.owns_pause_marker.get_mut();
+        let old_client = self.client.clone();
         let accepts = self.published.borrow().accepts_tasks() && !is_paused;
         let capacity = if accepts { *self.held_tasks.usable.borrow() } else { 0 };
-        let (id, head) = (&self.options.id, self.head(capacity));
+        let id = &self.options.id;
+        let head = self.head(capacity);
         let mut backoff = Backoff::with_max_delay(Duration::from_millis(100));
         loop {
             let attempt = async {

@@ -65,7 +65,8 @@ async fn tree_cache_reports_changes_within_its_depth() {
 async fn changes_during_a_disconnect_are_reported_after_reconnecting() {
     let fixture = Fixture::start();
     let root = fixture.root("cache");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     create(&direct, &root, "").await;
     for name in ["stays", "changes", "goes", "again"] {
         create(&direct, &format!("{root}/{name}"), "old").await;
@@ -101,7 +102,8 @@ async fn changes_during_a_disconnect_are_reported_after_reconnecting() {
 #[tokio::test]
 async fn cache_restores_a_removed_watch() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("unwatched"), fixture.client().await);
+    let root = fixture.root("unwatched");
+    let client = fixture.client().await;
     create(&client, &root, "1").await;
     let cache = TreeCache::start(client.clone(), &root, None).unwrap();
     assert_eq!(
@@ -160,7 +162,8 @@ async fn node_cache_tracks_a_single_znode() {
 #[tokio::test]
 async fn cache_stores_a_reply_that_a_later_change_has_overtaken() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("cache"), fixture.proxy());
+    let root = fixture.root("cache");
+    let proxy = fixture.proxy();
     let client = connect(proxy.address()).await;
     let cache = NodeCache::start(client.clone(), &root).unwrap();
     assert_eq!(cache.next().await, Some(None));
@@ -181,7 +184,9 @@ async fn cache_stores_a_reply_that_a_later_change_has_overtaken() {
 async fn loading_over_a_slow_link_costs_no_lock_and_is_not_repeated() {
     const ZNODE_BYTES: usize = 64 << 10;
     let fixture = Fixture::start();
-    let (root, direct, proxy) = (fixture.root("cache"), fixture.client().await, fixture.proxy());
+    let root = fixture.root("cache");
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     create(&direct, &root, "").await;
     for index in 0..80 {
         create(&direct, &format!("{root}/{index}"), &"x".repeat(ZNODE_BYTES)).await;
@@ -208,7 +213,9 @@ async fn loading_over_a_slow_link_costs_no_lock_and_is_not_repeated() {
 async fn burst_of_large_updates_over_a_slow_link_costs_no_lock() {
     const ZNODES: usize = 20;
     let fixture = Fixture::start();
-    let (root, direct, proxy) = (fixture.root("cache"), fixture.client().await, fixture.proxy());
+    let root = fixture.root("cache");
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     create(&direct, &root, "").await;
     let session_timeout = Duration::from_millis(2_500);
     let options = Options { session_timeout, ..Options::new(proxy.address()) };

@@ -124,7 +124,8 @@ async fn repeated_conflicts_fall_back_to_the_lock() {
 #[tokio::test]
 async fn update_without_conflicts_waits_for_the_clients_that_have_them() {
     let fixture = Fixture::start();
-    let (path, client) = (fixture.root("counter"), fixture.client().await);
+    let path = fixture.root("counter");
+    let client = fixture.client().await;
     let line = format!("{path}/line");
     let distant = pinfold_recipes::Lock::new(client.clone(), &line);
     let distant = distant.acquire(bytes::Bytes::new()).await.unwrap();

@@ -9,7 +9,8 @@ use crate::fixture::{Fixture, children, connect_with_short_session, wait_for_exp
 async fn group_reports_joins_updates_and_departures() {
     let fixture = Fixture::start();
     let path = format!("{}/deep", fixture.root("group"));
-    let (client, proxy) = (fixture.client().await, fixture.proxy());
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let group = Group::new(client.clone(), &path);
     assert!(group.members().await.unwrap().is_empty());
     let a = group.join("a", Bytes::from("one"), 2).await.unwrap();
@@ -69,7 +70,8 @@ async fn group_reports_joins_updates_and_departures() {
 async fn stale_member_cannot_update_its_replacement() {
     let fixture = Fixture::start();
     let path = fixture.root("group");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let group = Group::new(direct.clone(), &path);
     let theirs = Group::new(connect_with_short_session(proxy.address()).await, &path);
     let lost = theirs.join("a", Bytes::from("old"), 1).await.unwrap();

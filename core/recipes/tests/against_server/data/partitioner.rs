@@ -44,7 +44,8 @@ async fn process_events(member: &Partitioner, done: impl Fn(usize) -> bool) -> B
 async fn items_are_rebalanced_when_members_join_and_leave() {
     let fixture = Fixture::start();
     let path = fixture.root("partition");
-    let (a, b) = (fixture.client().await, fixture.client().await);
+    let a = fixture.client().await;
+    let b = fixture.client().await;
     let first = join(&a, &path, "a", 1).await;
     assert_eq!(process_events(&first, |count| count == ITEMS).await.len(), ITEMS);
     let second = join(&b, &path, "b", 1).await;
@@ -112,11 +113,13 @@ async fn revoked_item_stays_with_its_owner_until_released() {
 async fn unclaimable_item_does_not_block_other_items() {
     let fixture = Fixture::start();
     let path = fixture.root("partition");
-    let (direct, client) = (fixture.client().await, fixture.client().await);
+    let direct = fixture.client().await;
+    let client = fixture.client().await;
     let claims = format!("{path}/claims");
     let deny_all = [Acl::new(Perms::ALL, "ip", "192.0.2.1")];
     for parent in [&path, &claims] {
-        let (mode, acl) = (CreateMode::Persistent, Acl::open_unsafe());
+        let mode = CreateMode::Persistent;
+        let acl = Acl::open_unsafe();
         direct.create(parent, "", mode, &acl).await.unwrap();
     }
     let foreign = format!("{claims}/item-07");
@@ -142,7 +145,8 @@ async fn unclaimable_item_does_not_block_other_items() {
 async fn new_member_loads_a_large_group_before_claiming() {
     let fixture = Fixture::start();
     let path = fixture.root("partition");
-    let (others, client) = (fixture.client().await, fixture.client().await);
+    let others = fixture.client().await;
+    let client = fixture.client().await;
     let group = Group::new(others.clone(), &format!("{path}/members"));
     // Give the member `other` such a large capacity that it gets every item. The partitioner loads
     // `other` after most of the remaining members.
@@ -164,7 +168,8 @@ async fn new_member_loads_a_large_group_before_claiming() {
 async fn isolated_member_loses_its_items_before_they_are_reassigned() {
     let fixture = Fixture::start();
     let path = fixture.root("partition");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let theirs = connect_with_short_session(proxy.address()).await;
     let isolated = join(&theirs, &path, "a", 1).await;
     process_events(&isolated, |count| count == ITEMS).await;
@@ -201,7 +206,8 @@ async fn isolated_member_loses_its_items_before_they_are_reassigned() {
 async fn lapsed_items_are_kept_for_the_safety_margin_if_the_session_survives() {
     let fixture = Fixture::start();
     let path = fixture.root("partition");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let session_timeout = Duration::from_secs(4);
     let options = Options { session_timeout, ..Options::new(proxy.address()) };
     let client = Client::connect(options).await.unwrap();
@@ -219,7 +225,8 @@ async fn lapsed_items_are_kept_for_the_safety_margin_if_the_session_survives() {
 #[tokio::test]
 async fn release_deletes_the_claim_although_a_write_is_in_flight() {
     let fixture = Fixture::start();
-    let (path, client) = (fixture.root("partition"), fixture.client().await);
+    let path = fixture.root("partition");
+    let client = fixture.client().await;
     let member = Partitioner::start(&client, &path, "a", ["item".to_owned()], 1).await.unwrap();
     let Some(PartitionEvent::Gained { token, .. }) = member.next().await else { panic!("no item") };
     let mut write = std::pin::pin!(member.write("item", vec![MultiOp::set(&path, "x", -1)]));
@@ -237,7 +244,8 @@ async fn release_deletes_the_claim_although_a_write_is_in_flight() {
 #[tokio::test]
 async fn late_release_keeps_an_item_that_was_gained_again() {
     let fixture = Fixture::start();
-    let (path, client) = (fixture.root("partition"), fixture.client().await);
+    let path = fixture.root("partition");
+    let client = fixture.client().await;
     let member = Partitioner::start(&client, &path, "a", ["item".to_owned()], 1).await.unwrap();
     assert!(matches!(member.next().await, Some(PartitionEvent::Gained { .. })));
     let group = Group::new(client.clone(), &format!("{path}/members"));

@@ -49,7 +49,8 @@ async fn deleted_znode_is_recreated() {
 async fn znode_is_recreated_in_a_new_session() {
     let fixture = Fixture::start();
     let path = fixture.root("node");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let client = connect_with_short_session(proxy.address()).await;
     let node = PersistentNode::start(&client, &path, "one", NodeMode::Ephemeral).unwrap();
     let (_, token) = next_kept(&node).await;
@@ -73,7 +74,8 @@ async fn znode_is_recreated_in_a_new_session() {
 async fn pending_update_does_not_delay_the_gone_event() {
     let fixture = Fixture::start();
     let path = fixture.root("node");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let client = connect_with_short_session(proxy.address()).await;
     let node = PersistentNode::start(&client, &path, "one", NodeMode::Ephemeral).unwrap();
     next_kept(&node).await;
@@ -97,7 +99,8 @@ async fn pending_update_does_not_delay_the_gone_event() {
 async fn pending_updates_survive_session_expiry() {
     let fixture = Fixture::start();
     let root = fixture.root("node");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let client = connect_with_short_session(proxy.address()).await;
     let path = |i: usize| format!("{root}/{i}");
     let start = |i| PersistentNode::start(&client, &path(i), "one", NodeMode::Persistent).unwrap();
@@ -121,7 +124,8 @@ async fn pending_updates_survive_session_expiry() {
 async fn missing_parent_is_created_despite_repeated_disconnects() {
     let fixture = Fixture::start();
     let proxy = fixture.proxy();
-    let (client, path) = (connect(proxy.address()).await, format!("{}/deep", fixture.root("node")));
+    let client = connect(proxy.address()).await;
+    let path = format!("{}/deep", fixture.root("node"));
     let node = PersistentNode::start(&client, &path, "one", NodeMode::Ephemeral).unwrap();
     let ((), created) = tokio::join!(proxy.cut_each(CREATES, 4), node.kept());
     assert_eq!(created.unwrap(), path);
@@ -131,7 +135,8 @@ async fn missing_parent_is_created_despite_repeated_disconnects() {
 async fn node_waits_for_a_foreign_znode_to_be_deleted() {
     let fixture = Fixture::start();
     let path = fixture.root("node");
-    let (client, other) = (fixture.client().await, fixture.client().await);
+    let client = fixture.client().await;
+    let other = fixture.client().await;
     let ephemeral = CreateMode::Ephemeral;
     other.create(&path, "theirs", ephemeral, &Acl::open_unsafe()).await.unwrap();
     let node = PersistentNode::start(&client, &path, "ours", NodeMode::Ephemeral).unwrap();

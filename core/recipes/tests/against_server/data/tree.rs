@@ -8,8 +8,10 @@ use crate::fixture::{Fixture, children};
 #[tokio::test]
 async fn subtree_is_created_copied_and_deleted() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("tree"), fixture.client().await);
-    let (from, to) = (format!("{root}/from"), format!("{root}/new/to"));
+    let root = fixture.root("tree");
+    let client = fixture.client().await;
+    let from = format!("{root}/from");
+    let to = format!("{root}/new/to");
     ensure_path(&client, &format!("{from}/a/b")).await.unwrap();
     ensure_path(&client, &format!("{from}/a/b")).await.unwrap();
     let open = Acl::open_unsafe();
@@ -57,8 +59,10 @@ async fn subtree_is_created_copied_and_deleted() {
 #[tokio::test]
 async fn copy_skips_only_the_counter_that_an_acl_protects() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("tree"), fixture.client().await);
-    let (from, to) = (format!("{root}/from"), format!("{root}/to"));
+    let root = fixture.root("tree");
+    let client = fixture.client().await;
+    let from = format!("{root}/from");
+    let to = format!("{root}/to");
     let counters = ["locked", "open"].map(|name| (format!("{from}/{name}"), 7));
     for (path, _) in &counters {
         ensure_path(&client, path).await.unwrap();
@@ -68,7 +72,8 @@ async fn copy_skips_only_the_counter_that_an_acl_protects() {
     client.set_acl(&counters[0].0, &no_delete, -1).await.unwrap();
 
     copy_tree(&client, &from, &to).await.unwrap();
-    let (mode, open) = (CreateMode::PersistentSequential, Acl::open_unsafe());
+    let mode = CreateMode::PersistentSequential;
+    let open = Acl::open_unsafe();
     let next = client.create(&format!("{to}/open/"), "", mode, &open).await.unwrap();
     assert_eq!(next.path, format!("{to}/open/0000000007"));
 }

@@ -28,10 +28,12 @@ async fn names_of(client: &Client, path: &str) -> UnboundedReceiver<Vec<String>>
 #[tokio::test]
 async fn watches_reach_the_latest_state_after_a_disconnect_and_an_expiry() {
     let fixture = Fixture::start();
-    let (path, direct, relay) = (fixture.root("watch"), fixture.client().await, fixture.proxy());
+    let path = fixture.root("watch");
+    let direct = fixture.client().await;
+    let relay = fixture.proxy();
     let client = connect_with_short_session(relay.address()).await;
-    let ((watch, mut data), mut names) =
-        (data_of(&client, &path).await, names_of(&client, &path).await);
+    let (watch, mut data) = data_of(&client, &path).await;
+    let mut names = names_of(&client, &path).await;
     assert_eq!((data.recv().await, names.recv().await), (Some(None), Some(vec![])));
     assert_eq!(direct.exists(&path).await.unwrap(), None);
 
@@ -59,7 +61,9 @@ async fn watches_reach_the_latest_state_after_a_disconnect_and_an_expiry() {
 #[tokio::test]
 async fn one_change_among_10_000_children_costs_one_listing() {
     let fixture = Fixture::start();
-    let (path, direct, relay) = (fixture.root("watch"), fixture.client().await, fixture.proxy());
+    let path = fixture.root("watch");
+    let direct = fixture.client().await;
+    let relay = fixture.proxy();
     ensure_path(&direct, &path).await.unwrap();
     let child = |index: usize| format!("{path}/{index:05}");
     let create =
@@ -137,7 +141,8 @@ async fn many_watches_that_read_at_once_all_follow_their_znode() {
 #[tokio::test]
 async fn watch_survives_a_panic_and_ends_when_it_is_closed() {
     let fixture = Fixture::start();
-    let (path, client) = (fixture.root("watch"), fixture.client().await);
+    let path = fixture.root("watch");
+    let client = fixture.client().await;
     let (sender, mut exists) = unbounded_channel();
     let watch = watch_data(&client, &path, move |node| {
         sender.send(node.is_some()).unwrap();
@@ -155,7 +160,8 @@ async fn watch_survives_a_panic_and_ends_when_it_is_closed() {
 #[tokio::test]
 async fn readers_of_a_denied_path_report_the_reason() {
     let fixture = Fixture::start();
-    let (path, direct) = (fixture.root("watch"), fixture.client().await);
+    let path = fixture.root("watch");
+    let direct = fixture.client().await;
     let (early, _states) = data_of(&connect_with_short_session(&fixture.hosts).await, &path).await;
     let unreadable = [Acl::new(Perms::WRITE, "world", "anyone")];
     direct.create(&path, "secret", CreateMode::Persistent, &unreadable).await.unwrap();
@@ -175,8 +181,8 @@ async fn readers_of_a_denied_path_report_the_reason() {
 #[tokio::test]
 async fn cache_and_observer_stop_when_their_events_are_withheld() {
     let fixture = Fixture::embedded();
-    let (direct, client) =
-        (fixture.client().await, connect_with_short_session(&fixture.hosts).await);
+    let direct = fixture.client().await;
+    let client = connect_with_short_session(&fixture.hosts).await;
     let cache = TreeCache::start(client.clone(), "/denied", None).unwrap();
     let mut observer = LeaderElection::new(client, "/denied").observe();
     assert!(cache.next().await.is_some() && observer.next().await.is_some());

@@ -12,8 +12,10 @@ use crate::fixture::{
 async fn barrier_blocks_until_it_is_removed() {
     let fixture = Fixture::start();
     let path = format!("{}/deep/barrier", fixture.root("barrier"));
-    let (a, b) = (fixture.client().await, fixture.client().await);
-    let (ours, theirs) = (Barrier::new(a, &path), Barrier::new(b.clone(), &path));
+    let a = fixture.client().await;
+    let b = fixture.client().await;
+    let ours = Barrier::new(a, &path);
+    let theirs = Barrier::new(b.clone(), &path);
     theirs.wait().await.unwrap();
     ours.set().await.unwrap();
     ours.set().await.unwrap();
@@ -33,7 +35,8 @@ async fn barrier_blocks_until_it_is_removed() {
 async fn barrier_change_is_applied_once_when_its_reply_is_lost() {
     let fixture = Fixture::start();
     let path = fixture.root("barrier");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let theirs = Barrier::new(direct.clone(), &path);
     let ours = Barrier::new(connect(proxy.address()).await, &path);
     let change = async |barrier: &Barrier, sets: bool| {
@@ -65,7 +68,8 @@ async fn waiter_passes_a_barrier_that_is_immediately_set_again() {
     // Give the waiter time to read the barrier. We do this with a round trip on the waiter's
     // session, in which requests are processed in order.
     client.sync(&path).await.unwrap();
-    let (delete, acl) = (client.delete(&path, -1), Acl::open_unsafe());
+    let delete = client.delete(&path, -1);
+    let acl = Acl::open_unsafe();
     let create = client.create(&path, "", CreateMode::Persistent, &acl);
     delete.await.unwrap();
     create.await.unwrap();
@@ -116,7 +120,8 @@ async fn double_barrier_rounds_can_overlap() {
     let first = barrier.clone();
     let a = tokio::spawn(async move { first.enter().await });
     while fixture.barrier_members(&client, &path).await < 1 {}
-    let (b, a) = (barrier.enter().await, a.await.unwrap());
+    let b = barrier.enter().await;
+    let a = a.await.unwrap();
     let (c, d) = tokio::join!(barrier.enter(), barrier.enter());
     let leaving = tokio::spawn(async move { b.unwrap().leave().await.unwrap() });
     while fixture.barrier_members(&client, &path).await > 3 {}
@@ -128,7 +133,8 @@ async fn double_barrier_rounds_can_overlap() {
     a.unwrap().leave().await.unwrap();
     leaving.await.unwrap();
     for round in [(c, d), (e, f)] {
-        let (one, other) = (round.0.unwrap().leave(), round.1.unwrap().leave());
+        let one = round.0.unwrap().leave();
+        let other = round.1.unwrap().leave();
         let (one, other) = tokio::join!(one, other);
         one.and(other).unwrap();
     }
@@ -138,12 +144,14 @@ async fn double_barrier_rounds_can_overlap() {
 async fn expired_member_counts_as_having_left() {
     let fixture = Fixture::start();
     let path = fixture.root("double");
-    let (a, proxy) = (fixture.client().await, fixture.proxy());
+    let a = fixture.client().await;
+    let proxy = fixture.proxy();
     let b = connect_with_short_session(proxy.address()).await;
     let barrier = DoubleBarrier::new(a.clone(), &path, 2);
     let theirs = DoubleBarrier::new(b.clone(), &path, 2);
     let (ours, theirs) = tokio::join!(barrier.enter(), theirs.enter());
-    let (ours, theirs) = (ours.unwrap(), theirs.unwrap());
+    let ours = ours.unwrap();
+    let theirs = theirs.unwrap();
     proxy.silence();
     ours.leave().await.unwrap();
     assert!(!theirs.is_in());

@@ -13,7 +13,8 @@ use crate::fixture::{
 async fn leadership_passes_to_the_next_candidate() {
     let fixture = Fixture::start();
     let path = fixture.root("election");
-    let (a, b) = (fixture.client().await, fixture.client().await);
+    let a = fixture.client().await;
+    let b = fixture.client().await;
     let first = LeaderElection::new(a, &path);
     let second = LeaderElection::new(b.clone(), &path);
     assert_eq!(second.leader().await.unwrap(), None);
@@ -24,7 +25,8 @@ async fn leadership_passes_to_the_next_candidate() {
     assert_eq!((seen.data.as_ref(), seen.token), (&b"A"[..], leadership.token()));
 
     let waiting = tokio::spawn(async move { second.campaign(Bytes::from_static(b"B")).await });
-    let (token, check) = (leadership.token(), leadership.check());
+    let token = leadership.token();
+    let check = leadership.check();
     leadership.resign().await.unwrap();
     let leadership = waiting.await.unwrap().unwrap();
     assert!(leadership.token() > token, "the fencing token must increase");
@@ -81,7 +83,8 @@ async fn isolated_leader_stops_before_the_next_is_elected() {
     let fixture = Fixture::start();
     let path = fixture.root("election");
     let proxy = fixture.proxy();
-    let (a, b) = (connect_with_short_session(proxy.address()).await, fixture.client().await);
+    let a = connect_with_short_session(proxy.address()).await;
+    let b = fixture.client().await;
     let leadership = LeaderElection::new(a.clone(), &path).campaign(Bytes::new()).await.unwrap();
     proxy.silence();
     let next = LeaderElection::new(b, &path);
@@ -98,11 +101,9 @@ async fn isolated_leader_stops_before_the_next_is_elected() {
 async fn leadership_is_lost_on_session_expiry_or_a_paused_link() {
     let server = Server::builder().tick_time_ms(100).start().unwrap();
     let hosts = server.address();
-    let (a, b, c) = (
-        connect_with_short_session(&hosts).await,
-        connect_with_short_session(&hosts).await,
-        connect_with_short_session(&hosts).await,
-    );
+    let a = connect_with_short_session(&hosts).await;
+    let b = connect_with_short_session(&hosts).await;
+    let c = connect_with_short_session(&hosts).await;
     let campaign = async |client: &Client| {
         LeaderElection::new(client.clone(), "/election").campaign(Bytes::new()).await.unwrap()
     };
@@ -139,7 +140,8 @@ async fn leadership_survives_a_reconnect() {
 async fn leadership_is_lost_when_the_znode_is_deleted() {
     let fixture = Fixture::start();
     let path = fixture.root("election");
-    let (a, b) = (fixture.client().await, fixture.client().await);
+    let a = fixture.client().await;
+    let b = fixture.client().await;
     let leadership = LeaderElection::new(a, &path).campaign(Bytes::new()).await.unwrap();
     b.delete(leadership.path(), -1).await.unwrap();
     assert_eq!(leadership.lost().await, format!("{} was removed", leadership.path()));
@@ -188,7 +190,8 @@ async fn highest_priority_is_elected_first() {
 async fn terms_continue_after_session_expiry() {
     let fixture = Fixture::start();
     let path = fixture.root("election");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let client = connect_with_short_session(proxy.address()).await;
     let mut terms = LeaderElection::new(client.clone(), &path).terms("A");
     let first = terms.next().await.unwrap();
@@ -218,7 +221,8 @@ async fn terms_continue_after_session_expiry() {
 async fn waiting_candidate_recreates_a_deleted_election() {
     let fixture = Fixture::start();
     let path = fixture.root("election");
-    let (a, b) = (fixture.client().await, fixture.client().await);
+    let a = fixture.client().await;
+    let b = fixture.client().await;
     let leadership = LeaderElection::new(a.clone(), &path).campaign(Bytes::new()).await.unwrap();
     let mut terms = LeaderElection::new(b.clone(), &path).terms("B");
     let waiting = tokio::spawn(async move { terms.next().await });
@@ -253,7 +257,8 @@ async fn waiting_candidate_reports_why_the_session_ended() {
 async fn interrupted_work_restarts_in_the_next_term() {
     let fixture = Fixture::start();
     let path = fixture.root("election");
-    let (client, other) = (fixture.client().await, fixture.client().await);
+    let client = fixture.client().await;
+    let other = fixture.client().await;
     let election = LeaderElection::new(client, &path);
     let mut starts = 0;
     let done = election.lead("A", async |term| {
@@ -271,7 +276,8 @@ async fn interrupted_work_restarts_in_the_next_term() {
 #[tokio::test]
 async fn observer_waits_for_an_election_without_creating_it() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("election"), fixture.client().await);
+    let root = fixture.root("election");
+    let client = fixture.client().await;
     let election = LeaderElection::new(client.clone(), &format!("{root}/nested"));
     let mut observer = election.observe();
     assert_eq!(observer.next().await, Some(None));

@@ -50,7 +50,8 @@ async fn dropping_the_release_future_still_releases() {
 async fn lock_is_granted_in_queue_order() {
     let fixture = Fixture::start();
     let path = fixture.root("lock");
-    let (a, b) = (fixture.client().await, fixture.client().await);
+    let a = fixture.client().await;
+    let b = fixture.client().await;
     let lock = Lock::new(a.clone(), &path);
     let first = lock.acquire(data("a")).await.unwrap();
     let mut waiting = Vec::new();
@@ -82,7 +83,8 @@ async fn writes_of_a_former_holder_are_rejected() {
     let fixture = Fixture::start();
     let path = fixture.root("lock");
     let guarded = format!("{path}-data");
-    let (a, b) = (fixture.client().await, fixture.client().await);
+    let a = fixture.client().await;
+    let b = fixture.client().await;
     let acl = Acl::open_unsafe();
     a.create(&guarded, "", CreateMode::Persistent, &acl).await.unwrap();
     let hold = Lock::new(a.clone(), &path).acquire(Bytes::new()).await.unwrap();
@@ -117,8 +119,10 @@ async fn readers_share_the_lock_and_writers_are_exclusive() {
     let client = fixture.client().await;
     let lock = ReadWriteLock::new(client.clone(), &path);
     let (one, two) = tokio::join!(lock.read(data("r")), lock.read(data("r")));
-    let (one, two) = (one.unwrap(), two.unwrap());
-    let (writing, reading) = (lock.clone(), lock.clone());
+    let one = one.unwrap();
+    let two = two.unwrap();
+    let writing = lock.clone();
+    let reading = lock.clone();
     let writer = tokio::spawn(async move { writing.write(data("w")).await.unwrap() });
     wait_for_contenders(&client, &path, 3).await;
     // A reader that arrives after a writer must wait, so that the writer does not starve.
@@ -224,7 +228,8 @@ async fn isolated_holder_stops_before_the_next_acquires() {
     let fixture = Fixture::start();
     let path = fixture.root("lock");
     let proxy = fixture.proxy();
-    let (a, b) = (connect_with_short_session(proxy.address()).await, fixture.client().await);
+    let a = connect_with_short_session(proxy.address()).await;
+    let b = fixture.client().await;
     let hold = Lock::new(a.clone(), &path).acquire(Bytes::new()).await.unwrap();
     proxy.silence();
     let next = Lock::new(b, &path);
@@ -274,7 +279,8 @@ async fn contender_without_read_permission_leaves_the_queue() {
     let path = fixture.root("lock");
     let client = fixture.client().await;
     let perms = |perms| [Acl::new(perms, "world", "anyone")];
-    let (all, all_but_read) = (31, 30);
+    let all = 31;
+    let all_but_read = 30;
     client.create(&path, "", CreateMode::Persistent, &perms(all_but_read)).await.unwrap();
     let other = fixture.client().await;
     let error = Lock::new(other.clone(), &path).acquire(Bytes::new()).await.unwrap_err();
@@ -322,7 +328,8 @@ async fn lock_is_not_held_once_the_client_starts_closing() {
 async fn unresponsive_waiter_ties_up_only_its_own_lease() {
     let fixture = Fixture::start();
     let path = fixture.root("semaphore");
-    let (client, proxy) = (fixture.client().await, fixture.proxy());
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let semaphore = Semaphore::new(client.clone(), &path, 2);
     let one = semaphore.acquire(data("a")).await.unwrap();
     let two = semaphore.acquire(data("b")).await.unwrap();

@@ -11,13 +11,15 @@ use crate::fixture::{Fixture, children};
 #[tokio::test]
 async fn last_holder_removes_the_znode() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("locks"), fixture.client().await);
+    let root = fixture.root("locks");
+    let client = fixture.client().await;
     let shared =
         ReadWriteLock::new(client.clone(), &format!("{root}/shared")).remove_when_empty(true);
     let semaphore = |permits| {
         Semaphore::new(client.clone(), &format!("{root}/leases"), permits).remove_when_empty(true)
     };
-    let (mut first, mut second) = (Vec::new(), Vec::new());
+    let mut first = Vec::new();
+    let mut second = Vec::new();
     for holds in [&mut first, &mut second] {
         holds.push(shared.read(Bytes::new()).await.unwrap());
         holds.push(semaphore(2).acquire(Bytes::new()).await.unwrap());
@@ -34,7 +36,8 @@ async fn last_holder_removes_the_znode() {
 #[tokio::test]
 async fn tokens_grow_while_contenders_race_with_the_removal() {
     let fixture = Fixture::start();
-    let (path, tokens) = (fixture.root("lock"), Mutex::new(Vec::new()));
+    let path = fixture.root("lock");
+    let tokens = Mutex::new(Vec::new());
     let contend = async |_| {
         let lock = Lock::new(fixture.client().await, &path).remove_when_empty(true);
         for _ in 0..30 {

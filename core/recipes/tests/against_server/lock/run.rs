@@ -28,7 +28,9 @@ async fn value_or_error_of_a_leader_ends_the_run_and_resigns() {
 #[tokio::test]
 async fn lost_term_or_connection_starts_another_term_without_repeating_the_write() {
     let fixture = Fixture::start();
-    let (direct, relay, status) = (fixture.client().await, fixture.proxy(), fixture.root("status"));
+    let direct = fixture.client().await;
+    let relay = fixture.proxy();
+    let status = fixture.root("status");
     ensure_path(&direct, &status).await.unwrap();
     let election = LeaderElection::new(connect(relay.address()).await, &fixture.root("run"));
     let mut terms = 0;
@@ -50,12 +52,14 @@ async fn lost_term_or_connection_starts_another_term_without_repeating_the_write
 #[tokio::test]
 async fn write_in_an_outage_ends_with_the_term_and_the_renewed_client_leads_again() {
     let fixture = Fixture::start();
-    let (relay, path) = (fixture.proxy(), fixture.root("run"));
-    let (session_timeout, renew_session) = (Duration::from_secs(3), true);
+    let relay = fixture.proxy();
+    let path = fixture.root("run");
+    let session_timeout = Duration::from_secs(3);
+    let renew_session = true;
     let options = Options { session_timeout, renew_session, ..Options::new(relay.address()) };
     let client = Client::connect(options).await.unwrap();
-    let (election, mut session) =
-        (LeaderElection::new(client.clone(), &path), Some(client.living()));
+    let election = LeaderElection::new(client.clone(), &path);
+    let mut session = Some(client.living());
     let run = election.run("", async |term| {
         let Some(session) = session.take() else { return client.get(&path).await };
         relay.close();
@@ -87,7 +91,8 @@ async fn expiry_without_renewal_ends_the_run() {
 #[tokio::test]
 async fn stop_resigns_only_after_the_work_has_returned() {
     let fixture = Fixture::start();
-    let (path, stop) = (fixture.root("run"), Notify::new());
+    let path = fixture.root("run");
+    let stop = Notify::new();
     let election = LeaderElection::new(fixture.client().await, &path);
     let run = election.run_until("", stop.notified(), async |term| {
         stop.notify_one();
@@ -108,7 +113,8 @@ async fn stop_resigns_only_after_the_work_has_returned() {
 
 #[tokio::test]
 async fn stop_does_not_hide_a_rejected_write() {
-    let (fixture, stop) = (Fixture::start(), Notify::new());
+    let fixture = Fixture::start();
+    let stop = Notify::new();
     let election = LeaderElection::new(fixture.client().await, &fixture.root("run"));
     let run = election.run_until("", stop.notified(), async |term| {
         stop.notify_one();

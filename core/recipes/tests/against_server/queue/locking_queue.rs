@@ -24,7 +24,8 @@ async fn delete_children(client: &Client, parent: &str) {
 async fn stale_consumer_cannot_use_a_recreated_claim() {
     let fixture = Fixture::start();
     let path = fixture.root("locking");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let theirs = LockingQueue::new(direct.clone(), &path);
     theirs.put("item").await.unwrap();
     let isolated = LockingQueue::new(connect(proxy.address()).await, &path);
@@ -58,7 +59,8 @@ async fn stale_consumer_cannot_use_a_recreated_claim() {
 async fn item_whose_claim_was_deleted_passes_on_once_its_holder_knows() {
     let fixture = Fixture::start();
     let path = fixture.root("locking");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let theirs = LockingQueue::new(direct.clone(), &path);
     theirs.put("item").await.unwrap();
     let lost = LockingQueue::new(connect(proxy.address()).await, &path).consume().await.unwrap();
@@ -74,7 +76,8 @@ async fn item_whose_claim_was_deleted_passes_on_once_its_holder_knows() {
 #[tokio::test]
 async fn claims_with_and_without_a_fence_exclude_each_other() {
     let fixture = Fixture::start();
-    let (path, client) = (fixture.root("locking"), fixture.client().await);
+    let path = fixture.root("locking");
+    let client = fixture.client().await;
     let queue = LockingQueue::new(client.clone(), &path);
     queue.put("item").await.unwrap();
     let item = queue.consume().await.unwrap();
@@ -89,7 +92,8 @@ async fn claims_with_and_without_a_fence_exclude_each_other() {
 #[tokio::test]
 async fn completion_spares_a_new_item_with_the_same_name() {
     let fixture = Fixture::start();
-    let (path, client) = (fixture.root("locking"), fixture.client().await);
+    let path = fixture.root("locking");
+    let client = fixture.client().await;
     let queue = LockingQueue::new(client.clone(), &path);
     queue.put("old").await.unwrap();
     let old = queue.consume().await.unwrap();
@@ -113,7 +117,8 @@ async fn unreadable_item_does_not_block_other_items() {
     let fixture = Fixture::start();
     let path = fixture.root("queue");
     let client = fixture.client().await;
-    let (plain, locking) = (Queue::new(client.clone(), &path), LockingQueue::new(client, &path));
+    let plain = Queue::new(client.clone(), &path);
+    let locking = LockingQueue::new(client, &path);
     plain.put("plain").await.unwrap();
     locking.put("locking").await.unwrap();
     let owner = fixture.client().await;
@@ -164,7 +169,8 @@ async fn item_stays_in_the_queue_until_completed() {
     a.complete().await.unwrap();
     drop(b);
     let b = other.consume().await.unwrap();
-    let (done, acl) = (format!("{path}/done"), Acl::open_unsafe());
+    let done = format!("{path}/done");
+    let acl = Acl::open_unsafe();
     let mode = CreateMode::Persistent;
     let create = MultiOp::Create { path: done, data: None, mode, acl, ttl_ms: 0 };
     b.complete_with(vec![create.clone()]).await.unwrap();
@@ -175,7 +181,8 @@ async fn item_stays_in_the_queue_until_completed() {
     let c = other.consume().await.unwrap();
     assert_eq!(c.item().data, "c");
     // A failure to delete the item is not attributed to one of the extra operations.
-    let (item, child) = (c.item().path.clone(), format!("{}/child", c.item().path));
+    let item = c.item().path.clone();
+    let child = format!("{}/child", c.item().path);
     client.create(&child, "", mode, &Acl::open_unsafe()).await.unwrap();
     let error = c.complete_with(vec![set_data_op(&path)]).await.unwrap_err();
     assert_eq!((error.name(), error.op_index()), ("NOT_EMPTY", None));
@@ -186,7 +193,8 @@ async fn item_stays_in_the_queue_until_completed() {
 async fn item_of_an_expired_consumer_goes_to_the_next() {
     let fixture = Fixture::start();
     let path = fixture.root("locking");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let theirs = connect_with_short_session(proxy.address()).await;
     let queue = LockingQueue::new(direct.clone(), &path);
     queue.put("a").await.unwrap();
@@ -208,7 +216,8 @@ async fn item_of_an_expired_consumer_goes_to_the_next() {
 async fn lost_replies_do_not_leak_claims_or_items() {
     let fixture = Fixture::start();
     let path = fixture.root("locking");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let queue = LockingQueue::new(connect(proxy.address()).await, &path);
     queue.put_many(vec![Bytes::from("a"), Bytes::from("b")], 100).await.unwrap();
     proxy.cut_after(MULTI);

@@ -31,7 +31,8 @@ async fn items_are_taken_in_fifo_order() {
     let many: Vec<Bytes> = (0..1_000).map(|i| Bytes::from(format!("{i}"))).collect();
     queue.put_many(many.clone()).await.unwrap();
     // Add an item with the name that kazoo would use, and a child that is not an item.
-    let (sequential, acl) = (CreateMode::PersistentSequential, Acl::open_unsafe());
+    let sequential = CreateMode::PersistentSequential;
+    let acl = Acl::open_unsafe();
     client.create(&format!("{path}/entry-100-"), "last", sequential, &acl).await.unwrap();
     client.create(&format!("{path}/other"), "", CreateMode::Persistent, &acl).await.unwrap();
     assert_eq!(queue.len().await.unwrap(), 1_002);
@@ -159,7 +160,8 @@ async fn each_item_wakes_one_waiting_consumer() {
 async fn item_taken_for_a_dropped_future_is_put_back() {
     let fixture = Fixture::start();
     let path = fixture.root("queue");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let client = connect(proxy.address()).await;
     let queue = Queue::new(client.clone(), &path);
     queue.put_many(vec![Bytes::from("a"), Bytes::from("b")]).await.unwrap();
@@ -182,7 +184,9 @@ async fn item_taken_for_a_dropped_future_is_put_back() {
 #[tokio::test]
 async fn undelivered_item_is_put_back_after_its_session_has_expired() {
     let fixture = Fixture::start();
-    let (path, direct, proxy) = (fixture.root("queue"), fixture.client().await, fixture.proxy());
+    let path = fixture.root("queue");
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let client = connect_with_short_session(proxy.address()).await;
     let queue = Queue::new(client.clone(), &path);
     queue.put("a").await.unwrap();
@@ -201,7 +205,8 @@ async fn undelivered_item_is_put_back_after_its_session_has_expired() {
 async fn closing_after_settled_loses_no_item() {
     let fixture = Fixture::start();
     let path = fixture.root("queue");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let client = connect(proxy.address()).await;
     let queue = Queue::new(client.clone(), &path);
     queue.put("a").await.unwrap();
@@ -223,7 +228,8 @@ async fn closing_after_settled_loses_no_item() {
 async fn lost_replies_do_not_duplicate_puts_or_takes() {
     let fixture = Fixture::start();
     let path = fixture.root("queue");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let queue = Queue::new(connect(proxy.address()).await, &path);
     queue.put("a").await.unwrap();
     proxy.cut_after(MULTI);
@@ -264,7 +270,8 @@ async fn stalled_first_waiter_does_not_block_other_consumers() {
 async fn waiting_take_fails_when_the_session_expires() {
     let fixture = Fixture::start();
     let path = fixture.root("queue");
-    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let direct = fixture.client().await;
+    let proxy = fixture.proxy();
     let theirs = connect_with_short_session(proxy.address()).await;
     let queue = Queue::new(theirs.clone(), &path);
     let first = tokio::spawn(async move { queue.take().await });

@@ -17,7 +17,8 @@ async fn cancelled_waiting_task_is_never_claimed() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let (first, second) = (submitted(&queue).await, submitted(&queue).await);
+    let first = submitted(&queue).await;
+    let second = submitted(&queue).await;
     assert!(queue.cancel(&first, "not wanted").await.expect("cancel"));
     let claim = queue.claim("w").await.expect("claim a task");
     assert_eq!(claim.task, second);
@@ -60,7 +61,8 @@ async fn cancellation_revokes_the_task_and_frees_the_worker() {
     wait_until_elected(&leader).await;
     let w = start_worker(&fixture.client().await, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
-    let (first, second) = (submitted(&queue).await, submitted(&queue).await);
+    let first = submitted(&queue).await;
+    let second = submitted(&queue).await;
     let held = next_assignment(&w).await;
     assert_eq!(held.task, first);
     assert!(queue.cancel(&first, "stop it").await.expect("cancel"));

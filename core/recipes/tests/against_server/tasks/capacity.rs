@@ -151,7 +151,8 @@ async fn tasks_that_fill_a_quota_leave_room_for_their_failure_tasks() {
     for (name, limit) in [("countHardLimit", 80), ("byteHardLimit", 60_000)] {
         let team = Team::start().await;
         team.set_limit(name, limit).await;
-        let (options, mut accepted) = (TaskOptions::new().on_failure("alert"), Vec::new());
+        let options = TaskOptions::new().on_failure("alert");
+        let mut accepted = Vec::new();
         while let Ok(task) = team.queue.submit_with(Bytes::new(), options.clone()).await {
             accepted.push(task);
         }
@@ -254,7 +255,8 @@ async fn outcomes_that_an_acl_denies_are_stored_later() {
         if parent == "results" {
             team.submit(TaskOptions::new().name("job")).await;
         }
-        let (held, path) = (next_assignment(&worker).await, format!("{ROOT}/{parent}"));
+        let held = next_assignment(&worker).await;
+        let path = format!("{ROOT}/{parent}");
         let read_and_admin = Acl::new(1 | 16, "world", "anyone");
         team.client.set_acl(&path, &[read_and_admin], -1).await.unwrap();
         let settle = async {
@@ -310,7 +312,8 @@ async fn task_whose_read_was_rejected_is_read_again() {
     let read_again = async |has_master: bool| {
         let team = Team::start().await;
         let task = team.submit(TaskOptions::new()).await;
-        let (path, admin) = (format!("{ROOT}/tasks/{task}"), Acl::new(16, "world", "anyone"));
+        let path = format!("{ROOT}/tasks/{task}");
+        let admin = Acl::new(16, "world", "anyone");
         team.client.set_acl(&path, &[admin], -1).await.unwrap();
         team.submit(TaskOptions::new()).await;
         let allow = async || team.client.set_acl(&path, &Acl::open_unsafe(), -1).await.unwrap();
@@ -354,7 +357,8 @@ async fn purge_deletes_the_selected_tasks_with_their_keys_and_progress() {
     let team = Team::start().await;
     let missing = TaskQueue::new(team.client.clone(), "/typo").purge(&PurgeOptions::new()).await;
     assert!(missing.unwrap_err().is(NoNode));
-    let (abilities, mut claims) = (["a()".to_owned(), "b()".to_owned()], Vec::new());
+    let abilities = ["a()".to_owned(), "b()".to_owned()];
+    let mut claims = Vec::new();
     for state in ["done", "dead", "assigned", "waiting"] {
         for name in ["a", "b"] {
             team.submit(TaskOptions::new().name(name).key(format!("{name}-{state}"))).await;

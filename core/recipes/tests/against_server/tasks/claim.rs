@@ -57,7 +57,8 @@ async fn claim_future_can_be_dropped_at_any_point() {
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let task = submitted(&queue, no_backoff()).await;
-    let (mut dropped, mut taken) = (0, 0);
+    let mut dropped = 0;
+    let mut taken = 0;
     while taken < 5 {
         let yields = dropped;
         tokio::select! {
@@ -87,7 +88,8 @@ async fn claim_dropped_during_registration_does_not_block_the_id() {
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let task = submitted(&queue, no_backoff()).await;
-    let (other, path) = (fixture.client().await, format!("{root}/workers/w"));
+    let other = fixture.client().await;
+    let path = format!("{root}/workers/w");
     let mut claiming = Box::pin(queue.claim("w"));
     // Poll the `claim` future only occasionally. This lets the server register the worker before
     // the future has processed the reply.
@@ -206,7 +208,8 @@ async fn leave_returns_only_unsettled_tasks() {
 #[tokio::test]
 async fn outage_uses_no_attempt_but_does_not_start_an_only_attempt_again() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let client = connect_with_long_session(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let mut claims = Vec::new();
@@ -224,10 +227,8 @@ async fn outage_uses_no_attempt_but_does_not_start_an_only_attempt_again() {
     assert!(!left.is_held());
     proxy.open();
 
-    let (failed, returned) = (
-        [&released, &left].map(|it| it.task.clone()),
-        [&undelivered, &repeatable].map(|it| it.task.clone()),
-    );
+    let failed = [&released, &left].map(|it| it.task.clone());
+    let returned = [&undelivered, &repeatable].map(|it| it.task.clone());
     released.release().await.expect("release");
     left.leave().await.expect("leave");
     pinfold_recipes::internal::drop_undelivered(undelivered);
@@ -365,7 +366,8 @@ async fn unregistering_deletes_the_assignment_parent() {
 #[tokio::test]
 async fn many_workers_claim_beside_the_znodes_of_an_earlier_release() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     ensure_path(&client, &format!("{root}/standby")).await.expect("create the parent");
     let paths = ["scout", "standby/mailbox"].map(|name| format!("{root}/{name}"));
     for path in &paths {

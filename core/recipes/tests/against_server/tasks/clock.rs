@@ -191,7 +191,8 @@ async fn schedule_that_skips_missed_times_continues_after_a_correction() {
 async fn reconnect_after_a_step_forward_keeps_the_time_limits() {
     let setup = Setup::start().await;
     let submit = async |options| setup.queue.submit("".into(), options).await.expect("submit");
-    let (needs, limit_ms) = (vec!["gpu".to_owned()], 300_000);
+    let needs = vec!["gpu".to_owned()];
+    let limit_ms = 300_000;
     let waiting =
         submit(SubmitOptions { needs, schedule_to_start_ms: limit_ms, ..SubmitOptions::default() })
             .await;

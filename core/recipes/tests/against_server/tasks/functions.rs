@@ -158,7 +158,8 @@ async fn assert_cancelled_handler_counts(function: &str) {
         _ => setup.share_limit(limit).await,
     }
     setup.replace_master().await;
-    let (task, later) = (submit(&setup.queue, HOOK).await, submit(&setup.queue, "mail").await);
+    let task = submit(&setup.queue, HOOK).await;
+    let later = submit(&setup.queue, "mail").await;
     let next_offer = async || loop {
         if let Some(WorkerEvent::Assigned(offer)) = setup.worker.next_offer().await {
             setup.worker.begin(&offer).await.expect("start the handler");
@@ -210,7 +211,8 @@ async fn invalid_name_or_limit_is_rejected() {
 #[tokio::test]
 async fn run_now_ends_a_delay_and_a_backoff_even_if_its_reply_is_lost() {
     let fixture = Fixture::start();
-    let (setup, proxy) = (ServedQueue::start(&fixture, FUNCTIONS).await, fixture.proxy());
+    let setup = ServedQueue::start(&fixture, FUNCTIONS).await;
+    let proxy = fixture.proxy();
     let options = TaskOptions::new().name(HOOK).delay(DAY).initial_backoff(DAY).max_backoff(DAY);
     let task = setup.queue.submit_with(Bytes::new(), options).await.expect("submit");
     let operator = TaskQueue::new(connect(proxy.address()).await, &setup.root);

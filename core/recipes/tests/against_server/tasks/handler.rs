@@ -47,7 +47,8 @@ impl Drop for Guard {
 #[tokio::test]
 async fn worker_survives_every_kind_of_handler_failure() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&fixture.client().await, &root, "w", 1).await;
     let (hung, mut dropped) = mpsc::unbounded_channel();
@@ -106,7 +107,8 @@ async fn count(task: Assignment) -> Result<Bytes, Failure> {
 #[tokio::test]
 async fn tasks_are_dispatched_by_function_name() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let leader = start_master(&client, &root, "m").await;
     // Wait for the election before starting workers. If a new leader's scan misses a worker, the
     // leader may delete that worker's `assign/<id>` znode.
@@ -122,7 +124,8 @@ async fn tasks_are_dispatched_by_function_name() {
     let queue = TaskQueue::new(client.clone(), &root);
     // Simulate a master that does not support functions by assigning an unnamed task directly. Our
     // worker must decline the task. The task can then go to a worker that has no named functions.
-    let (plain, record) = (format!("{root}/assign/w/t-0999999999"), "{\"attempt\":1}\nplain");
+    let plain = format!("{root}/assign/w/t-0999999999");
+    let record = "{\"attempt\":1}\nplain";
     client
         .create(&plain, record, CreateMode::Persistent, &Acl::open_unsafe())
         .await
@@ -151,7 +154,8 @@ async fn tasks_are_dispatched_by_function_name() {
 #[tokio::test]
 async fn failure_is_reported_and_kept_in_dead_letter_and_replay() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
@@ -178,7 +182,8 @@ async fn failure_is_reported_and_kept_in_dead_letter_and_replay() {
 
 /// Submits short tasks until more than `slots` of them are assigned at once, and returns them.
 async fn submit_until_prefetched(client: &Client, root: &str, slots: usize) -> Vec<TaskId> {
-    let (queue, mut tasks) = (TaskQueue::new(client.clone(), root), Vec::new());
+    let queue = TaskQueue::new(client.clone(), root);
+    let mut tasks = Vec::new();
     loop {
         let counts = queue.counts().await.expect("count the tasks");
         if counts.assigned > slots as u64 {
@@ -194,7 +199,8 @@ async fn submit_until_prefetched(client: &Client, root: &str, slots: usize) -> V
 async fn prefetched_tasks_go_to_another_worker_when_handlers_become_slow() {
     const SLOTS: usize = 8;
     let fixture = Fixture::start();
-    let (client, root) = (fixture.client().await, fixture.root("prefetch"));
+    let client = fixture.client().await;
+    let root = fixture.root("prefetch");
     let master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", SLOTS as u32).await;
     let (is_slow, slow) = watch::channel(false);

@@ -105,7 +105,8 @@ async fn incomplete_key_is_repaired() {
 #[tokio::test]
 async fn key_is_free_once_its_task_has_been_deleted_by_hand() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let task = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
     client.delete(&format!("{root}/tasks/{task}"), -1).await.expect("delete the task");
@@ -117,7 +118,8 @@ async fn key_is_free_once_its_task_has_been_deleted_by_hand() {
 #[tokio::test]
 async fn late_reply_does_not_change_a_key_that_was_created_again() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let direct = TaskQueue::new(client.clone(), &root);
     let distant = fixture.client().await;
     let queue = TaskQueue::new(distant.clone(), &root);
@@ -131,7 +133,8 @@ async fn late_reply_does_not_change_a_key_that_was_created_again() {
     // The call does not see its reply until it is polled again.
     claim.complete(Bytes::new()).await.expect("commit the result");
     assert!(direct.forget(&claim.task).await.expect("forget"));
-    let (key, record) = (format!("{root}/keys/k"), "{\"id\":\"another\"}\n");
+    let key = format!("{root}/keys/k");
+    let record = "{\"id\":\"another\"}\n";
     let acl = Acl::open_unsafe();
     client.create(&key, record, CreateMode::Persistent, &acl).await.expect("create the key");
     assert_eq!(late.await.expect("submit"), claim.task);
@@ -160,7 +163,8 @@ async fn concurrent_calls_with_one_key_take_effect_in_their_order() {
 #[tokio::test]
 async fn large_batch_of_replacements_guards_few_keys_at_a_time() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let options = |n| TaskOptions::new().key(format!("k{n}")).replace(true);
     let submit =
@@ -224,7 +228,8 @@ async fn key_outlives_the_task_that_it_was_taken_from() {
 #[tokio::test]
 async fn lost_reply_does_not_duplicate_a_replacement_that_has_run_since() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let direct = TaskQueue::new(fixture.client().await, &root);
     let task = direct.submit_with("old".into(), replacing()).await.expect("submit");
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
@@ -247,7 +252,8 @@ async fn lost_reply_does_not_duplicate_a_replacement_that_has_run_since() {
 #[tokio::test]
 async fn replacement_withdraws_an_offer_that_has_not_started() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;

@@ -79,12 +79,16 @@ async fn new_master_counts_the_starts_of_forgotten_tasks() {
 #[tokio::test]
 async fn starts_keep_their_rate_when_a_reply_is_lost() {
     let fixture = Fixture::start();
-    let (client, root, proxy) = (fixture.client().await, fixture.root("limits"), fixture.proxy());
+    let client = fixture.client().await;
+    let root = fixture.root("limits");
+    let proxy = fixture.proxy();
     let master = start_master(&connect(proxy.address()).await, &root, "m").await;
     wait_until_elected(&master).await;
     let worker = start_worker(&client, &root, "w", 8).await;
-    let (queue, starts) = (TaskQueue::new(client.clone(), &root), Arc::new(Mutex::new(Vec::new())));
-    let (period, log) = (Duration::from_millis(200), Arc::clone(&starts));
+    let queue = TaskQueue::new(client.clone(), &root);
+    let starts = Arc::new(Mutex::new(Vec::new()));
+    let period = Duration::from_millis(200);
+    let log = Arc::clone(&starts);
     let handler = move |task: Assignment| {
         log.lock().expect("lock").push(Instant::now());
         async { Ok(task.payload) }
@@ -120,7 +124,8 @@ async fn starts_keep_their_rate_when_a_reply_is_lost() {
 async fn retries_replays_and_schedules_keep_the_limit() {
     let fixture = Fixture::start();
     let setup = ServedQueue::start(&fixture, &[]).await;
-    let (options, worker) = (running("acme", 1), &setup.worker);
+    let options = running("acme", 1);
+    let worker = &setup.worker;
     let tasks = setup.submit(2, &options).await;
     setup.expect_start(&tasks[0]).await;
     worker.fail(&tasks[0], Failure::fatal("broken")).await.expect("fail the task");
@@ -205,7 +210,8 @@ async fn limited_task_is_not_claimed_without_a_master() {
 #[tokio::test]
 async fn limit_without_a_key_uses_the_name_of_the_task() {
     let fixture = Fixture::start();
-    let (client, root) = (fixture.client().await, fixture.root("limits"));
+    let client = fixture.client().await;
+    let root = fixture.root("limits");
     let queue = TaskQueue::new(client.clone(), &root);
     let error = queue.submit(Bytes::new(), running("", 1)).await.expect_err("there is no key");
     assert_eq!(error.name(), "INVALID_ARGUMENT");

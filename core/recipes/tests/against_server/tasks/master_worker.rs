@@ -29,10 +29,11 @@ async fn every_task_is_run_and_completed_once() {
     let client = fixture.client().await;
     let master = start_master(&client, &root, "m1").await;
     wait_until_elected(&master).await;
-    let (mut workers, runs) = (Vec::new(), Arc::new(AtomicUsize::new(0)));
+    let mut workers = Vec::new();
+    let runs = Arc::new(AtomicUsize::new(0));
     for id in ["w1", "w2", "w3"] {
-        let (worker, runs) =
-            (start_worker(&fixture.client().await, &root, id, 8).await, runs.clone());
+        let worker = start_worker(&fixture.client().await, &root, id, 8).await;
+        let runs = runs.clone();
         let echo = move |task: Assignment| {
             runs.fetch_add(1, Ordering::Relaxed);
             std::future::ready(Ok(task.payload))
@@ -45,7 +46,8 @@ async fn every_task_is_run_and_completed_once() {
     assert_eq!(all_results(&queue, &tasks).await, payloads);
 
     // A worker that pauses returns its prefetched tasks, which are then assigned again.
-    let (mut assigned, mut completed) = (BTreeSet::new(), 0);
+    let mut assigned = BTreeSet::new();
+    let mut completed = 0;
     while completed < 300 {
         match master.next().await.expect("receive an event") {
             MasterEvent::Assigned { task, .. } => drop(assigned.insert(task)),
@@ -72,11 +74,13 @@ async fn every_task_is_run_and_completed_once() {
 async fn worker_that_waited_for_its_id_receives_tasks() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    let (client, other) = (fixture.client().await, fixture.client().await);
+    let client = fixture.client().await;
+    let other = fixture.client().await;
     let master = start_master(&client, &root, "m1").await;
     wait_until_elected(&master).await;
     let first = start_worker(&client, &root, "w1", 1).await;
-    let (next_client, next_root) = (other.clone(), root.clone());
+    let next_client = other.clone();
+    let next_root = root.clone();
     let next = tokio::spawn(async move { start_worker(&next_client, &next_root, "w1", 1).await });
     while other.check_watches(&format!("{root}/workers/w1"), WatcherType::Data).await.is_err() {}
     first.stop().await.expect("stop");
@@ -92,11 +96,13 @@ async fn worker_that_waited_for_its_id_receives_tasks() {
 async fn assignment_parents_of_vanished_workers_are_deleted() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    let (client, proxy) = (fixture.client().await, fixture.proxy());
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let lost =
         start_worker(&connect_with_short_session(proxy.address()).await, &root, "lost", 1).await;
     for name in ["old", "older"] {
-        let (parent, open) = (format!("{root}/assign/{name}"), Acl::open_unsafe());
+        let parent = format!("{root}/assign/{name}");
+        let open = Acl::open_unsafe();
         client
             .create(&parent, "", CreateMode::Persistent, &open)
             .await
@@ -185,7 +191,8 @@ async fn standby_master_takes_over_from_stored_state() {
     let queue = TaskQueue::new(user, &root);
     let payloads = payloads(20);
     let tasks = queue.submit_many(payloads.clone()).await.expect("submit");
-    let (a, b) = (next_assignment(&w1).await, next_assignment(&w1).await);
+    let a = next_assignment(&w1).await;
+    let b = next_assignment(&w1).await;
     // Disconnect the first master while two tasks are assigned and the rest are waiting.
     proxy.silence();
     w1.complete(&a.task, a.payload).await.expect("commit without a master");
@@ -289,7 +296,8 @@ async fn reassigned_task_has_one_result() {
 async fn commit_is_maybe_applied_if_result_is_forgotten_before_next_session() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    let (client, proxy) = (fixture.client().await, fixture.proxy());
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
     let cut_off = connect_with_short_session(proxy.address()).await;
@@ -393,7 +401,8 @@ async fn stopped_worker_returns_its_tasks() {
 async fn no_task_is_lost_when_master_and_worker_lose_replies() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    let (for_master, for_worker) = (fixture.proxy(), fixture.proxy());
+    let for_master = fixture.proxy();
+    let for_worker = fixture.proxy();
     let leader = start_master(&connect(for_master.address()).await, &root, "m").await;
     wait_until_elected(&leader).await;
     let w =
@@ -442,7 +451,8 @@ async fn queue_continues_after_a_server_restart() {
     let queue = TaskQueue::new(clients[3].clone(), root);
     let payloads = payloads(500);
     let submitting = {
-        let (queue, payloads) = (queue.clone(), payloads.clone());
+        let queue = queue.clone();
+        let payloads = payloads.clone();
         tokio::spawn(async move { queue.submit_many(payloads).await })
     };
     let mut results = queue.results();

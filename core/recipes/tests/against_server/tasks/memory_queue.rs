@@ -165,7 +165,8 @@ struct Queues {
 
 impl Queues {
     async fn start(fixture: &Fixture) -> Queues {
-        let (client, root) = (fixture.client().await, fixture.root("model"));
+        let client = fixture.client().await;
+        let root = fixture.root("model");
         let master = start_master(&client, &root, "m").await;
         wait_until_elected(&master).await;
         Queues {
@@ -222,7 +223,8 @@ impl Queues {
     }
 
     async fn submit(&mut self, submit: &Submit) {
-        let (number, agenda) = (self.history.len(), &mut Agenda::default());
+        let number = self.history.len();
+        let agenda = &mut Agenda::default();
         let real = async { self.real_ids.batch(submit, number)?.find_or_submit(&self.real).await };
         let real =
             real.await.map(|jobs| jobs.iter().map(|it| (it.id.to_string(), it.existed)).collect());
@@ -256,7 +258,8 @@ impl Queues {
     }
 
     async fn end_attempt(&mut self, job: Job, ending: Ending) {
-        let (number, agenda) = (self.history.len(), &mut Agenda::default());
+        let number = self.history.len();
+        let agenda = &mut Agenda::default();
         let Running { worker, assignment, model_token } =
             self.running.remove(&job).expect("a running job");
         // The outcome of a cancelled job is rejected. The comparison shows what has been stored.
@@ -303,7 +306,9 @@ impl Queues {
             }
             let differ = |job: &&Job| real.get(job) != self.jobs.get(job);
             let job = self.jobs.keys().chain(real.keys()).find(differ).expect("a difference");
-            let (real, model, history) = (real.get(job), self.jobs.get(job), &self.history);
+            let real = real.get(job);
+            let model = self.jobs.get(job);
+            let history = &self.history;
             assert!(Instant::now() < deadline, "{history:#?}\nreal: {real:?}\nmodel: {model:?}");
             sleep(Duration::from_millis(5)).await;
         }
@@ -403,11 +408,12 @@ async fn run(calls: impl IntoIterator<Item = Call>) -> Vec<String> {
 #[tokio::test]
 async fn random_calls_have_the_same_outcomes() {
     let seeds = std::env::var("PINFOLD_MODEL_SEEDS").map_or(8, |it| it.parse().expect("a number"));
-    let (fixture, mut states) = (Fixture::start(), BTreeSet::new());
+    let fixture = Fixture::start();
+    let mut states = BTreeSet::new();
     for seed in 0..seeds {
         println!("seed {seed}");
-        let (mut queues, mut random) =
-            (Queues::start(&fixture).await, fastrand::Rng::with_seed(seed));
+        let mut queues = Queues::start(&fixture).await;
+        let mut random = fastrand::Rng::with_seed(seed);
         while queues.history.len() < 50 {
             if let Some(call) = queues.random_call(&mut random) {
                 queues.apply(call).await;

@@ -33,7 +33,8 @@ async fn submit_later_task(client: &Client, root: &str) -> TaskId {
     pinfold_recipes::ensure_path(client, &format!("{root}/tasks")).await.expect("create the queue");
     let backoff = json!({"initial": 0, "factor": 1, "cap": 0});
     let head = json!({"attempt": 1, "max": 5, "backoff": backoff, "later": later()});
-    let (path, mode) = (format!("{root}/tasks/t-"), CreateMode::PersistentSequential);
+    let path = format!("{root}/tasks/t-");
+    let mode = CreateMode::PersistentSequential;
     let created = client.create(&path, format!("{head}\npayload"), mode, &Acl::client_default());
     let path = created.await.expect("create the task").path;
     path.rsplit('/').next().and_then(TaskId::parse).expect("a task ID")
@@ -88,7 +89,8 @@ async fn builder_sets_the_same_options_as_the_struct() {
 #[tokio::test]
 async fn metadata_survives_retries_dead_letters_and_replays() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let metadata = [("request".to_owned(), "r-17\n=".to_owned())];
     let options = TaskOptions::new().max_attempts(2).initial_backoff(Duration::ZERO);
@@ -165,7 +167,8 @@ async fn schedule_builder_stores_its_definition() {
 #[tokio::test]
 async fn claims_dead_letters_and_replays_keep_unknown_fields() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let task = submit_later_task(&client, &root).await;
 
@@ -189,7 +192,8 @@ async fn claims_dead_letters_and_replays_keep_unknown_fields() {
 #[tokio::test]
 async fn master_keeps_unknown_fields_when_it_reclaims_a_task() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let task = submit_later_task(&client, &root).await;
     let _master = start_master(&client, &root, "m").await;
     let relay = fixture.proxy();
@@ -207,12 +211,14 @@ async fn master_keeps_unknown_fields_when_it_reclaims_a_task() {
 #[tokio::test]
 async fn schedules_and_their_tasks_keep_unknown_fields() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let (schedules, path) = (Schedules::new(client.clone(), &root), format!("{root}/schedules/s"));
     let definition = ScheduleDefinition::every("s", Duration::from_millis(100));
     schedules.add_definition(&definition).await.expect("add");
     let mut head = header(&client, &path).await;
-    (head["state"], head["task"]["later"]) = (later(), later());
+    head["state"] = later();
+    head["task"]["later"] = later();
     client.set(&path, format!("{head}\n"), -1).await.expect("add unknown fields");
 
     schedules.add_definition(&definition).await.expect("add the same definition");

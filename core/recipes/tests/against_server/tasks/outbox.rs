@@ -40,7 +40,8 @@ async fn finish_next(queue: &TaskQueue) -> Bytes {
 #[tokio::test]
 async fn concurrent_relays_create_each_task_once() {
     let fixture = Fixture::start();
-    let (root, rows) = (fixture.root("queue"), plain_rows(300));
+    let root = fixture.root("queue");
+    let rows = plain_rows(300);
     let relay = async || {
         let queue = TaskQueue::new(fixture.client().await, &root);
         while queue.submit_rows(&rows).await.fates.contains(&Waits) {}
@@ -53,7 +54,8 @@ async fn concurrent_relays_create_each_task_once() {
 #[tokio::test]
 async fn lost_reply_is_resolved_by_the_receipts() {
     let fixture = Fixture::start();
-    let (proxy, rows) = (fixture.proxy(), plain_rows(3));
+    let proxy = fixture.proxy();
+    let rows = plain_rows(3);
     let queue = TaskQueue::new(connect(proxy.address()).await, &fixture.root("queue"));
     assert_eq!(queue.submit_rows(&rows[..1]).await.fates, [Submitted]);
     proxy.cut_after(MULTI);
@@ -80,7 +82,8 @@ async fn row_that_found_or_replaced_a_task_is_not_submitted_again() {
 async fn rows_with_a_key_wait_behind_one_that_has_no_room() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    let (free, keyed) = (TaskOptions::new(), TaskOptions::new().key("k").replace(true));
+    let free = TaskOptions::new();
+    let keyed = TaskOptions::new().key("k").replace(true);
     let rows = [&free, &keyed.clone().max_waiting(1), &keyed, &free];
     let rows: Vec<_> = (0..).zip(rows).map(|(number, it)| row(0, number, it)).collect();
     assert_eq!(queue.submit_rows(&rows).await.fates, [Submitted, Waits, Waits, Submitted]);
@@ -89,7 +92,8 @@ async fn rows_with_a_key_wait_behind_one_that_has_no_room() {
 #[tokio::test]
 async fn receipts_expire_by_the_time_at_which_they_were_written() {
     let fixture = Fixture::start();
-    let (client, root) = (fixture.client().await, fixture.root("queue"));
+    let client = fixture.client().await;
+    let root = fixture.root("queue");
     let queue = TaskQueue::new(client.clone(), &root);
     // One folder has more receipts than a page or a multi holds. All IDs are decades old.
     let rows: Vec<_> = (0..1_200).map(|it| row(it / 1_199, it, &TaskOptions::new())).collect();
@@ -119,7 +123,8 @@ async fn receipts_expire_by_the_time_at_which_they_were_written() {
 async fn only_released_receipts_go_early_and_a_stale_read_submits_nothing() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    let (relay, rows) = (RelayedQueue(&queue), plain_rows(3));
+    let relay = RelayedQueue(&queue);
+    let rows = plain_rows(3);
     let stale = relay.epoch().await.unwrap();
     assert_eq!(queue.submit_rows(&rows[..1]).await.fates, [Submitted]);
     assert_eq!(relay.submit(&rows[1..], stale).await.fates, [Submitted, Submitted]);
@@ -166,9 +171,10 @@ async fn receipts_have_the_default_acl_and_rows_wait_while_access_is_denied() {
     let auth = vec![("digest".to_owned(), Bytes::from("owner:secret"))];
     let options =
         Options { auth, default_acl: Acl::creator_all(), ..Options::new(server.address()) };
-    let (owner, other) =
-        (Client::connect(options).await.unwrap(), connect(&server.address()).await);
-    let (rows, others) = (plain_rows(3), TaskQueue::new(other, "/q"));
+    let owner = Client::connect(options).await.unwrap();
+    let other = connect(&server.address()).await;
+    let rows = plain_rows(3);
+    let others = TaskQueue::new(other, "/q");
     others.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap();
     let queue = TaskQueue::new(owner.clone(), "/q");
     assert_eq!(queue.submit_rows(&rows[..1]).await.fates, [Submitted]);

@@ -213,7 +213,8 @@ async fn metrics_report_depth_age_and_latency() {
 #[tokio::test]
 async fn stop_within_returns_only_tasks_that_exceed_the_limit() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _leader = start_master(&client, &root, "m").await;
     let a = start_worker(&fixture.client().await, &root, "a", 2).await;
@@ -247,7 +248,8 @@ async fn stopping_does_not_wait_for_unreachable_servers() {
     let leader = start_master(&connect_with_short_session(proxy.address()).await, &root, "m").await;
     wait_until_elected(&leader).await;
     let [a, b, c] = ["a", "b", "c"].map(|id| {
-        let (address, root) = (proxy.address(), root.clone());
+        let address = proxy.address();
+        let root = root.clone();
         async move { start_worker(&connect_with_short_session(address).await, &root, id, 1).await }
     });
     let (a, b, c) = tokio::join!(a, b, c);

@@ -86,7 +86,8 @@ async fn closing_the_session_ends_the_stream_with_an_error() {
 async fn progress_from_a_dropped_future_is_deleted_with_the_task() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
-    let (client, other) = (fixture.client().await, fixture.client().await);
+    let client = fixture.client().await;
+    let other = fixture.client().await;
     let queue = TaskQueue::new(client, &root);
     let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");

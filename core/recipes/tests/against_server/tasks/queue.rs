@@ -77,7 +77,8 @@ async fn competing_claims_never_get_the_same_task() {
 async fn claim_and_result_wait_for_the_task() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
-    let (user, worker) = (fixture.client().await, fixture.client().await);
+    let user = fixture.client().await;
+    let worker = fixture.client().await;
     let queue = TaskQueue::new(worker, &root);
     let claiming = tokio::spawn(async move {
         let claim = queue.claim("w").await.expect("claim a task");
@@ -226,7 +227,8 @@ async fn complete_reports_success_after_a_lost_reply() {
 async fn commit_is_maybe_applied_if_result_is_forgotten_before_reconnect() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
-    let (proxy, direct) = (fixture.proxy(), fixture.client().await);
+    let proxy = fixture.proxy();
+    let direct = fixture.client().await;
     let submitter = TaskQueue::new(direct, &root);
     let task = submitter.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     let client = connect(proxy.address()).await;

@@ -70,7 +70,8 @@ async fn fill(client: &Client, root: &str, count: u32) {
 async fn no_operation_lists_all_results() {
     let server = Server::start().expect("start a server");
     let relay = Relay::to(&server.address()).expect("start a relay");
-    let (direct, client) = (connect(&server.address()).await, connect(relay.address()).await);
+    let direct = connect(&server.address()).await;
+    let client = connect(relay.address()).await;
     fill(&direct, "/q", KEPT).await;
     let queue = TaskQueue::new(client.clone(), "/q");
     let mut before = relay.replied_bytes();
@@ -138,7 +139,8 @@ async fn results_expire_by_when_they_finished() {
 #[tokio::test]
 async fn count_limit_deletes_the_results_that_finished_first() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), connect(&fixture.hosts).await);
+    let root = fixture.root("queue");
+    let client = connect(&fixture.hosts).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let late = submit(&queue, TaskOptions::new()).await;
     let claim = queue.claim("slow").await.expect("claim a task");
@@ -160,7 +162,8 @@ async fn count_limit_deletes_the_results_that_finished_first() {
 #[tokio::test]
 async fn own_retention_of_a_task_survives_a_change_of_master() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), connect(&fixture.hosts).await);
+    let root = fixture.root("queue");
+    let client = connect(&fixture.hosts).await;
     let queue = TaskQueue::new(client.clone(), &root);
     fill(&client, &root, 600).await;
     let kept = run(&queue, TaskOptions::new().keep_result(Duration::MAX)).await;
@@ -180,7 +183,8 @@ async fn own_retention_of_a_task_survives_a_change_of_master() {
 #[tokio::test]
 async fn result_that_cannot_be_deleted_does_not_keep_the_others() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), connect(&fixture.hosts).await);
+    let root = fixture.root("queue");
+    let client = connect(&fixture.hosts).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let blocked = run(&queue, TaskOptions::new()).await;
     let child = format!("{root}/results/{blocked}/child");

@@ -170,8 +170,8 @@ async fn released_task_goes_to_another_worker() {
     let root = fixture.root("app");
     let client = fixture.client().await;
     let _leader = start_master(&client, &root, "m").await;
-    let (a, b) =
-        (start_worker(&client, &root, "a", 1).await, start_worker(&client, &root, "b", 1).await);
+    let a = start_worker(&client, &root, "a", 1).await;
+    let b = start_worker(&client, &root, "b", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     queue.submit(body("p"), plain()).await.expect("submit");
     let (first, other) = tokio::select! {
@@ -192,7 +192,8 @@ async fn released_task_goes_to_another_worker() {
 async fn worker_detects_reassignment_during_a_disconnect() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    let (client, proxy) = (fixture.client().await, fixture.proxy());
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&connect(proxy.address()).await, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);

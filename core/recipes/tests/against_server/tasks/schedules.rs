@@ -27,7 +27,8 @@ async fn waiting(client: &Client, root: &str, count: usize) {
 
 /// Returns the due times of a schedule's waiting tasks, in task order.
 async fn due_times(client: &Client, root: &str, name: &str) -> Vec<i64> {
-    let (parent, prefix) = (format!("{root}/tasks"), format!("{name}@"));
+    let parent = format!("{root}/tasks");
+    let prefix = format!("{name}@");
     let mut times = Vec::new();
     for task in children(client, &parent).await {
         let (data, _) = client.get(&format!("{parent}/{task}")).await.expect("find the task");
@@ -47,7 +48,9 @@ fn is_complete(times: &[i64], every_ms: i64) -> bool {
 #[tokio::test]
 async fn failover_neither_skips_nor_repeats_due_times() {
     let fixture = Fixture::start();
-    let (root, client, proxy) = (fixture.root("app"), fixture.client().await, fixture.proxy());
+    let root = fixture.root("app");
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let schedules = Schedules::new(client.clone(), &root);
     schedules.add("often", &Schedule::every(100, "p")).await.expect("add the schedule");
     let first =
@@ -69,7 +72,9 @@ async fn failover_neither_skips_nor_repeats_due_times() {
 #[tokio::test]
 async fn lost_replies_do_not_duplicate_scheduled_tasks() {
     let fixture = Fixture::start();
-    let (root, client, proxy) = (fixture.root("app"), fixture.client().await, fixture.proxy());
+    let root = fixture.root("app");
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let leader = start_master(&connect(proxy.address()).await, &root, "m").await;
     wait_until_elected(&leader).await;
     let schedules = Schedules::new(client.clone(), &root);
@@ -98,7 +103,8 @@ async fn wait_for_writes(client: &Client, path: &str, count: i32) {
 #[tokio::test]
 async fn runs_are_skipped_while_the_previous_task_is_unfinished() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let (schedules, path) =
         (Schedules::new(client.clone(), &root), format!("{root}/schedules/a@b"));
     let often = Schedule::every(100, "p");
@@ -167,7 +173,8 @@ async fn missed_due_times_follow_the_policy() {
 #[tokio::test]
 async fn schedule_can_be_added_replaced_and_removed() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let schedules = Schedules::new(client.clone(), &root);
     assert_eq!(schedules.list().await.expect("list the schedules"), []);
     let nightly = Schedule {
@@ -204,7 +211,8 @@ async fn schedule_can_be_added_replaced_and_removed() {
 #[tokio::test]
 async fn paused_schedule_runs_on_demand_and_resumes_without_catching_up() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
     let schedules = Schedules::new(client.clone(), &root);
@@ -234,7 +242,8 @@ async fn paused_schedule_runs_on_demand_and_resumes_without_catching_up() {
 #[tokio::test]
 async fn invalid_schedule_error_names_the_field() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let schedules = Schedules::new(client.clone(), &root);
     let daily = |payload: Vec<u8>| Schedule::cron("@daily", "UTC", payload);
     let with = |options| Schedule { options, ..daily(vec![]) };

@@ -24,7 +24,9 @@ async fn selection_spans_pages_and_purge_can_be_restricted_to_ids() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let mut names = ["other"; 4_200];
-    (names[0], names[4_198], names[4_199]) = ("f", "f", "f");
+    names[0] = "f";
+    names[4_198] = "f";
+    names[4_199] = "f";
     let tasks = submit_delayed(&queue, &names).await;
     let [first, second, last] = [0, 4_198, 4_199].map(|index| tasks[index].clone());
     assert!(queue.run_now(&last).await.unwrap());
@@ -38,7 +40,8 @@ async fn selection_spans_pages_and_purge_can_be_restricted_to_ids() {
 #[tokio::test]
 async fn protected_job_does_not_hold_back_the_others() {
     let fixture = Fixture::start();
-    let (client, root) = (fixture.client().await, fixture.root("queue"));
+    let client = fixture.client().await;
+    let root = fixture.root("queue");
     let queue = TaskQueue::new(client.clone(), &root);
     let tasks = submit_delayed(&queue, &["f"; 3]).await;
     for (task, perms) in tasks.iter().zip([Perms::ADMIN, Perms::READ]) {

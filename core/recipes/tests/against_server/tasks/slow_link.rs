@@ -120,7 +120,8 @@ async fn readers_of_finished_tasks_are_paced() {
 #[tokio::test]
 async fn large_outcomes_are_written_one_after_another() {
     let fixture = Fixture::start();
-    let (root, near) = (fixture.root("outcomes"), fixture.client().await);
+    let root = fixture.root("outcomes");
+    let near = fixture.client().await;
     let relay = fixture.proxy();
     let far = connect(relay.address()).await;
     let _master = start_master(&near, &root, "m").await;
@@ -154,7 +155,8 @@ async fn large_outcomes_are_written_one_after_another() {
 #[tokio::test]
 async fn large_offers_wait_until_earlier_ones_have_started() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("offers"), fixture.client().await);
+    let root = fixture.root("offers");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let tasks = queue.submit_many(vec![large(); 8]).await.unwrap();
     let options = TaskOptions::new().name("small");

@@ -22,7 +22,8 @@ async fn status_reports_every_task_state() {
         SubmitOptions { max_attempts: Some(2), initial_backoff_ms: 10, ..SubmitOptions::default() };
     let task = queue.submit(Bytes::from_static(b"p"), options).await.expect("submit");
     let status = async |place, attempt, worker: &str, setback: Option<(Cause, &str)>| {
-        let (task, worker) = (task.clone(), worker.to_owned());
+        let task = task.clone();
+        let worker = worker.to_owned();
         let setback = setback.map(|(cause, reason)| (cause, reason.to_owned()));
         let found = queue.status(&task).await.expect("get the status").expect("find the task");
         // `waits_for` depends on timing, because the task is briefly not due between two attempts.
@@ -56,7 +57,8 @@ async fn status_reports_every_task_state() {
 #[tokio::test]
 async fn status_distinguishes_an_offer_from_a_running_task() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("status"), fixture.client().await);
+    let root = fixture.root("status");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
@@ -94,7 +96,8 @@ async fn waiting_for_a_missing_task_fails_with_no_node() {
     let claim = queue.claim("w").await.expect("claim a task");
     assert_eq!(claim.task, task);
     let waiting = tokio::spawn({
-        let (queue, task) = (queue.clone(), task.clone());
+        let queue = queue.clone();
+        let task = task.clone();
         async move { queue.result(&task).await }
     });
     claim.complete(Bytes::from_static(b"r")).await.expect("commit the result");
@@ -109,7 +112,8 @@ async fn waiting_for_a_missing_task_fails_with_no_node() {
 #[tokio::test]
 async fn status_explains_why_a_task_is_waiting() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("status"), fixture.client().await);
+    let root = fixture.root("status");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let plain = SubmitOptions::default();
     let options = SubmitOptions { name: Some("paint".to_owned()), ..plain.clone() };
@@ -124,7 +128,8 @@ async fn status_explains_why_a_task_is_waiting() {
     assert_eq!(waits_for(&any).await, "no worker is registered");
     // Workers with default options generate distinct IDs.
     let workers = [WorkerOptions::default(), WorkerOptions::default()].map(|options| {
-        let (client, root) = (client.clone(), root.clone());
+        let client = client.clone();
+        let root = root.clone();
         async move { Worker::start(&client, &root, options).await.expect("start a worker") }
     });
     let [first, second] = workers;
@@ -147,7 +152,8 @@ async fn status_explains_why_a_task_is_waiting() {
 #[tokio::test]
 async fn report_takes_an_unreadable_result_for_a_finished_input() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("status"), fixture.client().await);
+    let root = fixture.root("status");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let input = queue.submit_with("".into(), TaskOptions::new()).await.unwrap();
     queue.claim("w").await.unwrap().complete("".into()).await.unwrap();
@@ -164,7 +170,9 @@ async fn report_takes_an_unreadable_result_for_a_finished_input() {
 #[tokio::test]
 async fn status_in_a_routed_fleet_does_not_read_every_registration() {
     let fixture = Fixture::start();
-    let (root, client, proxy) = (fixture.root("fleet"), fixture.client().await, fixture.proxy());
+    let root = fixture.root("fleet");
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let names: Vec<_> = (0..200).map(|number| format!("function-number-{number}")).collect();
     let mut workers = Vec::new();
     for number in 0..12 {

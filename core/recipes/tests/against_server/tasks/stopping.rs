@@ -49,7 +49,8 @@ impl Stage {
 
     async fn with(schedules: Vec<ScheduleDefinition>, is_supervised: bool) -> Stage {
         let fixture = Fixture::start();
-        let (client, root) = (connect_with_long_session(&fixture.hosts).await, fixture.root("app"));
+        let client = connect_with_long_session(&fixture.hosts).await;
+        let root = fixture.root("app");
         let master = start_master(&client, &root, "m").await;
         wait_until_elected(&master).await;
         let app = AppHost::new(&root).tasks(["job", "other", "alert"]).schedules(schedules);
@@ -140,7 +141,8 @@ impl Stage {
 async fn callers_see_a_cancellation_before_the_handler_has_ended() {
     let stage = Stage::start().await;
     let running = stage.run(job().max_attempts(7)).await;
-    let (task, queue) = (&running.task, &stage.queue);
+    let task = &running.task;
+    let queue = &stage.queue;
     stage.host().progress(&running, b"half").await.unwrap();
     assert!(queue.cancel(task, "obsolete").await.unwrap());
     assert!(!queue.cancel(task, "again").await.unwrap());
@@ -196,7 +198,8 @@ async fn retried_job_can_be_cancelled_again_before_its_handler_has_ended() {
 #[tokio::test]
 async fn cancel_and_retry_survive_a_lost_reply() {
     let stage = Stage::start().await;
-    let (running, relay) = (stage.run(job()).await, stage.fixture.proxy());
+    let running = stage.run(job()).await;
+    let relay = stage.fixture.proxy();
     let queue = TaskQueue::new(connect(relay.address()).await, &stage.root);
     relay.cut_after(MULTI);
     assert!(queue.cancel(&running.task, "obsolete").await.unwrap());
@@ -290,7 +293,8 @@ async fn forgotten_job_frees_its_key_and_still_submits_on_failure() {
 #[tokio::test]
 async fn master_writes_the_outcome_when_the_session_ends() {
     let stage = Stage::start().await;
-    let (stays, returns) = (stage.cancelled(job()).await, stage.cancelled(job()).await);
+    let stays = stage.cancelled(job()).await;
+    let returns = stage.cancelled(job()).await;
     assert!(stage.queue.retry(&returns.task).await.unwrap());
     stage.worker_client.close().await.unwrap();
     stage.wait_until_released(&stays.task).await;
@@ -303,7 +307,8 @@ async fn master_writes_the_outcome_when_the_session_ends() {
 #[tokio::test]
 async fn assignment_is_deleted_while_a_master_of_an_earlier_release_stands_by() {
     let stage = Stage::start().await;
-    let (candidate, acl) = (format!("{}/master/c-0-", stage.root), Acl::client_default());
+    let candidate = format!("{}/master/c-0-", stage.root);
+    let acl = Acl::client_default();
     stage.client.create(&candidate, "old", CreateMode::EphemeralSequential, &acl).await.unwrap();
     let running = stage.cancelled(job()).await;
     assert_eq!(stage.names("dead").await, [running.task.as_str()]);

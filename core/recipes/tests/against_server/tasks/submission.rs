@@ -41,7 +41,9 @@ async fn concurrent_submissions_keep_their_order_in_a_new_queue() {
 #[tokio::test]
 async fn task_is_found_after_its_queue_was_recreated() {
     let fixture = Fixture::start();
-    let (root, proxy, direct) = (fixture.root("queue"), fixture.proxy(), fixture.client().await);
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
+    let direct = fixture.client().await;
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     queue.submit_many(vec![Bytes::new(); 5]).await.expect("submit");
     // The numbers of the new queue are lower than those that the handle has seen.
@@ -86,7 +88,8 @@ async fn one_key_for_different_payloads_is_rejected() {
 async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
     let fixture = Fixture::start();
     for options in [SubmitOptions::default(), keyed("k")] {
-        let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+        let root = fixture.root("queue");
+        let proxy = fixture.proxy();
         let direct = TaskQueue::new(fixture.client().await, &root);
         let queue = TaskQueue::new(connect(proxy.address()).await, &root);
         submit(&queue).await.expect("submit");
@@ -107,7 +110,8 @@ async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
 #[tokio::test]
 async fn lost_request_is_sent_again_although_later_tasks_were_deleted() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let direct = TaskQueue::new(fixture.client().await, &root);
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     submit(&queue).await.expect("submit");
@@ -134,7 +138,8 @@ async fn lost_request_is_sent_again_although_later_tasks_were_deleted() {
 #[tokio::test]
 async fn task_that_the_submitter_may_not_read_is_not_sent_again() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     submit(&queue).await.expect("submit");
     let auth = vec![("digest".to_owned(), "worker:example".into())];
@@ -156,7 +161,8 @@ async fn task_that_the_submitter_may_not_read_is_not_sent_again() {
 #[tokio::test]
 async fn client_submits_although_its_default_acl_only_lets_it_read() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let direct = TaskQueue::new(fixture.client().await, &root);
     submit(&direct).await.expect("submit");
     let default_acl = vec![Acl::new(Perms::READ, "world", "anyone")];
@@ -177,7 +183,8 @@ async fn client_submits_although_its_default_acl_only_lets_it_read() {
 #[tokio::test]
 async fn batch_is_found_after_a_lost_reply_although_most_of_it_was_deleted() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let direct = TaskQueue::new(fixture.client().await, &root);
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     proxy.close_after(MULTI);
@@ -199,7 +206,8 @@ async fn batch_is_found_after_a_lost_reply_although_most_of_it_was_deleted() {
 #[tokio::test]
 async fn task_is_found_in_a_new_session() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let client = connect_with_short_session(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let first = submit(&queue).await.expect("submit");
@@ -216,7 +224,8 @@ async fn task_is_found_in_a_new_session() {
 #[tokio::test]
 async fn closing_the_client_after_a_lost_reply_reports_maybe_applied() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let client = connect(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     submit(&queue).await.expect("submit");
@@ -245,7 +254,8 @@ async fn partly_applied_batches_report_maybe_applied() {
         let stats = format!("{quota}/zookeeper_stats");
         pinfold_recipes::ensure_path(&client, &stats).await.expect("create the path");
     }
-    let (tasks, items) = (TaskQueue::new(client.clone(), "/tasks"), Queue::new(client, "/items"));
+    let tasks = TaskQueue::new(client.clone(), "/tasks");
+    let items = Queue::new(client, "/items");
     let batch = || vec![Bytes::new(); 200];
     // The first calls fill the quota, and the second calls can add nothing.
     for outcome in [Outcome::MaybeApplied, Outcome::NotApplied] {
@@ -274,7 +284,8 @@ async fn only_the_default_backoff_limit_yields_to_a_longer_initial_backoff() {
 #[tokio::test]
 async fn ids_do_not_repeat_after_the_tasks_znode_is_deleted() {
     let fixture = Fixture::start();
-    let (client, root) = (connect(&fixture.hosts).await, fixture.root("queue"));
+    let client = connect(&fixture.hosts).await;
+    let root = fixture.root("queue");
     let [first, second] = [(); 2].map(|()| TaskQueue::new(client.clone(), &root));
     let mut tasks = Vec::new();
     for _ in 0..3 {

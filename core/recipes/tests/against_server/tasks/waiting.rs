@@ -11,7 +11,8 @@ use crate::fixture::{Fixture, connect_with_short_session, wait_for_expiry};
 #[tokio::test]
 async fn result_and_progress_continue_in_a_new_session() {
     let fixture = Fixture::start();
-    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let root = fixture.root("queue");
+    let proxy = fixture.proxy();
     let direct = TaskQueue::new(fixture.client().await, &root);
     let task = direct.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     let client = connect_with_short_session(proxy.address()).await;
@@ -37,7 +38,8 @@ async fn result_and_progress_continue_in_a_new_session() {
 #[tokio::test]
 async fn result_and_progress_fail_when_the_task_disappears() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     let mut progress = queue.progress(&task);
@@ -55,7 +57,8 @@ async fn result_and_progress_fail_when_the_task_disappears() {
 #[tokio::test]
 async fn results_are_read_only_a_little_ahead_of_the_reader() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let tasks = queue.submit_many(vec![Bytes::new(); 120]).await.expect("submit");
     for task in &tasks {

@@ -127,7 +127,8 @@ fn id(number: usize) -> TaskId {
 #[tokio::test]
 async fn task_waits_for_its_inputs_across_a_change_of_master() {
     let mut flow = Flow::start(1).await;
-    let (first, second) = (flow.submit(plain()).await, flow.submit(plain()).await);
+    let first = flow.submit(plain()).await;
+    let second = flow.submit(plain()).await;
     let inputs = [second.clone(), first.clone(), second.clone()];
     let total = flow.gather(&inputs, plain().priority(9)).await;
     let last = flow.submit(plain().priority(9).after([&total])).await;
@@ -259,9 +260,11 @@ async fn worker_of_an_earlier_release_receives_only_tasks_that_it_can_run() {
         ),
     ] {
         let flow = Flow::start(0).await;
-        let (path, acl) = (format!("{}/workers/old", flow.root), Acl::open_unsafe());
+        let path = format!("{}/workers/old", flow.root);
+        let acl = Acl::open_unsafe();
         flow.client.create(&path, record, CreateMode::Ephemeral, &acl).await.unwrap();
-        let (unknown, known) = (flow.submit(unknown).await, flow.submit(known).await);
+        let unknown = flow.submit(unknown).await;
+        let known = flow.submit(known).await;
         let path = format!("{}/assign/old/{known}", flow.root);
         while let (None, mut watch) = flow.client.exists_watch(&path).await.unwrap() {
             watch.next().await;
@@ -305,9 +308,11 @@ async fn inputs_arrive_if_a_batch_of_them_exceeds_one_response() {
     let flow = Flow::start(1).await;
     // The batches are sized by the first results, and the server returns at most 8 MiB at once.
     let lengths = std::iter::repeat_n(1, 256).chain([900_000; 20]);
-    let (mut inputs, mut results) = (Vec::new(), Vec::new());
+    let mut inputs = Vec::new();
+    let mut results = Vec::new();
     for length in lengths {
-        let (input, result) = (flow.submit(plain()).await, format!("\"{}\"", "x".repeat(length)));
+        let input = flow.submit(plain()).await;
+        let result = format!("\"{}\"", "x".repeat(length));
         flow.complete(&input, result.clone()).await;
         inputs.push(input);
         results.push(result);

@@ -101,7 +101,8 @@ impl Member {
 
     /// Runs a backup that must keep all points, and add the latest state unless it is older.
     fn back_up(&self, folder: &Path) -> BackupOutcome {
-        let (before, fs) = (points(folder), Interrupted::never());
+        let before = points(folder);
+        let fs = Interrupted::never();
         let outcome = self.back_up_on(fs.clone(), folder).unwrap().outcome;
         assert!(fs.is_durable());
         assert!(points(folder).is_superset(&before));
@@ -183,7 +184,8 @@ fn interrupt_everywhere(member: &Member, folder: &Path) -> BackupOutcome {
     let before = points(folder);
     for interrupt in [Interrupted::killed_after, Interrupted::failing_once_after] {
         for steps in 0.. {
-            let (copy, fs) = (copy_of(folder), interrupt(steps));
+            let copy = copy_of(folder);
+            let fs = interrupt(steps);
             let result = member.back_up_on(fs.clone(), copy.path());
             assert!(points(copy.path()).is_superset(&before), "step {steps}");
             assert!(result.is_err() || latest(copy.path()) == member.latest(), "step {steps}");
@@ -198,7 +200,8 @@ fn interrupt_everywhere(member: &Member, folder: &Path) -> BackupOutcome {
 
 #[test]
 fn run_interrupted_at_any_step_loses_no_point() {
-    let (mut member, folder) = (Member::new(8), TempDir::new().unwrap());
+    let mut member = Member::new(8);
+    let folder = TempDir::new().unwrap();
     member.snapshot(5);
     assert_eq!(interrupt_everywhere(&member, folder.path()), Created);
     let old_format = backup_without_manifest(&member);
@@ -212,7 +215,8 @@ fn run_interrupted_at_any_step_loses_no_point() {
 
 #[test]
 fn gap_or_catch_up_starts_a_new_range() {
-    let (mut member, folder) = (Member::new(10), TempDir::new().unwrap());
+    let mut member = Member::new(10);
+    let folder = TempDir::new().unwrap();
     assert_eq!(member.back_up(folder.path()), Created);
     assert_eq!(member.back_up(folder.path()), Unchanged);
     member.write(11..=40, 1);
@@ -245,7 +249,8 @@ fn any_member_continues_the_backup() {
 
 #[test]
 fn diverged_source_is_accepted_only_with_a_higher_term() {
-    let (mut member, folder) = (Member::new(10), TempDir::new().unwrap());
+    let mut member = Member::new(10);
+    let folder = TempDir::new().unwrap();
     member.write(11..=12, 2);
     member.back_up(folder.path());
     let mut same_term = Member::new(7);
@@ -262,7 +267,8 @@ fn diverged_source_is_accepted_only_with_a_higher_term() {
 #[test]
 fn snapshot_from_the_leader_wins_over_a_log_that_was_not_reset_yet() {
     for snapshot in [8, 30] {
-        let (mut member, folder) = (Member::new(10), TempDir::new().unwrap());
+        let mut member = Member::new(10);
+        let folder = TempDir::new().unwrap();
         member.back_up(folder.path());
         member.decide(6..=snapshot, 2);
         member.snapshot(snapshot);
@@ -287,7 +293,8 @@ fn source_that_changes_during_any_read_is_copied_consistently() {
         for read in 0.. {
             let mut member = Member::new(20);
             member.snapshot(10);
-            let (path, old) = (member.root.path().to_owned(), member.latest());
+            let path = member.root.path().to_owned();
+            let old = member.latest();
             let shared = Arc::new(Mutex::new((member, 0)));
             let hooked = shared.clone();
             let fs = Observed(Arc::new(move |_| {
@@ -297,10 +304,12 @@ fn source_that_changes_during_any_read_is_copied_consistently() {
                 }
                 *reads += 1;
             }));
-            let (source, folder) = (Inspection::open(Arc::new(fs), &path), copy_of(base.path()));
+            let source = Inspection::open(Arc::new(fs), &path);
+            let folder = copy_of(base.path());
             back_up(Interrupted::never(), &source.unwrap(), folder.path()).unwrap();
             let (member, reads) = &*shared.lock().unwrap();
-            let (new, found) = (member.latest(), latest(folder.path()));
+            let new = member.latest();
+            let found = latest(folder.path());
             assert!(found == old || new.starts_with(&found), "read {read}: {found}");
             assert!(found.len() >= member.state(14).len(), "read {read}: {found}");
             if *reads <= read {
@@ -314,7 +323,8 @@ fn source_that_changes_during_any_read_is_copied_consistently() {
 fn damage_matters_only_after_the_snapshot() {
     let mut member = Member::with_segments(9, 4096);
     member.snapshot(5);
-    let (source, base) = (inspect(member.root.path()), SnapshotId { index: 5, term: 1 });
+    let source = inspect(member.root.path());
+    let base = SnapshotId { index: 5, term: 1 };
     let records = source.records_up_to(9, 9);
     for offset in 0..records[8].offset {
         flip(&records[0].path, offset as usize);
@@ -334,7 +344,8 @@ fn damage_matters_only_after_the_snapshot() {
 #[test]
 fn damaged_end_of_the_backup_is_copied_again() {
     for kind in ["log", "snapshots"] {
-        let (mut member, folder) = (Member::new(10), TempDir::new().unwrap());
+        let mut member = Member::new(10);
+        let folder = TempDir::new().unwrap();
         member.snapshot(5);
         member.back_up(folder.path());
         let file = files(&folder.path().join(kind)).pop().unwrap();
@@ -352,7 +363,8 @@ fn manifest_detects_damage_but_tolerates_other_line_endings() {
     let folder = TempDir::new().unwrap();
     Member::new(3).back_up(folder.path());
     let path = folder.path().join("pinfold.manifest");
-    let (intact, before) = (fs::read_to_string(&path).unwrap(), points(folder.path()));
+    let intact = fs::read_to_string(&path).unwrap();
+    let before = points(folder.path());
     for offset in 0..intact.len() - 1 {
         fs::write(&path, &intact[..offset]).unwrap();
         Inspection::open(Arc::new(OsFileSystem), folder.path()).unwrap_err();
@@ -366,7 +378,8 @@ fn manifest_detects_damage_but_tolerates_other_line_endings() {
 
 #[test]
 fn claim_of_a_backup_excludes_other_runs_and_servers() {
-    let (member, folder) = (Member::new(3), TempDir::new().unwrap());
+    let member = Member::new(3);
+    let folder = TempDir::new().unwrap();
     let claim = || DataDir::claim(Arc::new(OsFileSystem), folder.path()).unwrap();
     for _ in 0..2 {
         let first = claim();

@@ -18,7 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Returns an error that names the unhealthy voters unless a majority would survive the loss of any
 /// one voter.
 pub(super) async fn check(list: &mut ServerList) -> Result<(), Failure> {
-    let (deadline, mut target) = (Instant::now() + PATIENCE, None);
+    let deadline = Instant::now() + PATIENCE;
+    let mut target = None;
     loop {
         let statuses = join_all(list.servers.iter().map(|server| server.status())).await;
         target = target.or_else(|| statuses.iter().flatten().map(|status| status.zxid).max());
@@ -52,7 +53,8 @@ fn judge(voters: &[(String, Option<Status>)], target: u64) -> Result<(), String>
         Some(format!("server.{name} {problem}"))
     };
     let problems: Vec<String> = voters.iter().filter_map(describe).collect();
-    let (total, healthy) = (voters.len(), voters.len() - problems.len());
+    let total = voters.len();
+    let healthy = voters.len() - problems.len();
     let majority = total / 2 + 1;
     if healthy <= majority {
         return Err(format!(

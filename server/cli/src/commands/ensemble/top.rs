@@ -81,7 +81,8 @@ impl Monitor {
             _ => 0,
         };
         self.last = metrics.clone().map(|metrics| (now, metrics));
-        let (id, member) = (server.id(), server.description());
+        let id = server.id();
+        let member = server.description();
         let Some(metrics) = metrics else {
             return match as_json {
                 true => format!("{}\n", json!({ "id": id, "member": member, "mode": null })),

@@ -113,7 +113,8 @@ fn last_write(stat: &Stat) -> i64 {
 /// Returns the reason why no writes can have turned `seen` into `found`, which has `gained` new
 /// children.
 fn contradiction(path: &str, seen: &Seen, found: &Found, gained: u32) -> Option<&'static str> {
-    let (old, new) = (&seen.stat, &found.stat);
+    let old = &seen.stat;
+    let new = &found.stat;
     if (old.czxid, old.ctime) != (new.czxid, new.ctime) {
         let is_recreated = path != "/" && new.czxid > last_write(old);
         return (!is_recreated).then_some("is not the znode that was copied");

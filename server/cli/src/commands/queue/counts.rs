@@ -37,7 +37,8 @@ struct Row {
 pub(crate) async fn run(Counts { root, names, json, session }: &Counts) -> Result<u8, Failure> {
     with_queue(session, root, async |queue| {
         let progress = Progress::timing("counting jobs");
-        let (all, aliases) = (JobSelection::all(), queue.aliases().await?);
+        let all = JobSelection::all();
+        let aliases = queue.aliases().await?;
         let names = &aliases.names_of(names);
         let current = |name: &String| aliases.current_name(name).to_owned();
         let selection = if names.is_empty() { all } else { all.names(names) };

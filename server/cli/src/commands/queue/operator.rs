@@ -328,7 +328,8 @@ pub(crate) async fn replay(arguments: &Replay) -> Result<u8, Failure> {
         let selected = selection.tasks(&queue).await?;
         let progress = Progress::counting("replaying dead letters", Some(selected.len()));
         for tasks in selected.chunks(BATCH_SIZE) {
-            let (mut lines, mut first_error) = (String::new(), None);
+            let mut lines = String::new();
+            let mut first_error = None;
             for outcome in queue.replay_many(tasks).await {
                 match outcome {
                     Ok(new_task) => lines.push_str(&id_line(&new_task, arguments.json)),

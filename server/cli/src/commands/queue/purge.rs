@@ -58,7 +58,8 @@ pub(crate) struct Purge {
 /// Deletes the selected jobs and prints their number.
 pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
     let Purge { root, states, filters, dry_run, json, session } = arguments;
-    let (mut task_states, mut job_states) = (Vec::new(), Vec::new());
+    let mut task_states = Vec::new();
+    let mut job_states = Vec::new();
     for state in states {
         match *state {
             State::Task(state) => task_states.push(state),

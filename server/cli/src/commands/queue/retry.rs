@@ -57,7 +57,9 @@ pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
         }
         let outcomes = queue.retry_many(&tasks).await;
         drop(progress);
-        let (mut lines, mut status, mut first_error) = (String::new(), 0, None);
+        let mut lines = String::new();
+        let mut status = 0;
+        let mut first_error = None;
         for (task, outcome) in tasks.iter().zip(outcomes) {
             let reason = match outcome {
                 Ok(RetryOutcome::Revived) => {

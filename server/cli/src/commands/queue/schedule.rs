@@ -187,7 +187,8 @@ async fn execute(command: &ScheduleCommand, schedules: &Schedules) -> Result<u8,
 
 impl Add {
     fn definition(&self) -> ScheduleDefinition {
-        let (name, cron) = (&self.schedule, self.cron.as_deref().unwrap_or_default());
+        let name = &self.schedule;
+        let cron = self.cron.as_deref().unwrap_or_default();
         let definition = match self.every {
             Some(every) => ScheduleDefinition::every(name, every),
             None => ScheduleDefinition::cron(name, cron, &self.zone),

@@ -284,7 +284,8 @@ impl Pipes {
                 let _ = stdin.write_all(input).await;
             }
         };
-        let (mut out, mut output) = (Vec::new(), (&mut self.output).take(limit as u64 + 1));
+        let mut out = Vec::new();
+        let mut output = (&mut self.output).take(limit as u64 + 1);
         let read_output = async {
             match output.read_to_end(&mut out).await? > limit {
                 true => Err(io::Error::from(io::ErrorKind::FileTooLarge)),

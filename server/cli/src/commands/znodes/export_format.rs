@@ -142,7 +142,8 @@ pub(super) fn read_export(file: Option<&Path>, max_request: usize) -> Result<Tre
         None => Box::new(io::stdin().lock()),
     };
     let max_line = (max_request + 1).saturating_mul(LINE_EXPANSION);
-    let (mut znodes, progress) = (BTreeMap::new(), Progress::counting("reading lines", None));
+    let mut znodes = BTreeMap::new();
+    let progress = Progress::counting("reading lines", None);
     let mut marks = Marks::default();
     for number in 1_u64.. {
         let place = || format!("{name}, line {number}");

@@ -81,8 +81,8 @@ pub(super) async fn quota(arguments: &Quota) -> Result<u8, Failure> {
             )));
         }
         let quota_path = format!("{QUOTA}{}", path.trim_end_matches('/'));
-        let (limits, stats) =
-            (format!("{quota_path}/zookeeper_limits"), format!("{quota_path}/zookeeper_stats"));
+        let limits = format!("{quota_path}/zookeeper_limits");
+        let stats = format!("{quota_path}/zookeeper_stats");
         if *delete {
             for path in [&limits, &stats] {
                 ignore_no_node(client.delete(path, -1).await)?;

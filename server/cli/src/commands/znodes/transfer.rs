@@ -68,7 +68,8 @@ pub(super) async fn export(arguments: &Export) -> Result<u8, Failure> {
 
 async fn export_subtree(client: &Client, root: &str) -> Result<(), Failure> {
     let listed = list_tree(client, root, &Progress::counting("listing znodes", None)).await?;
-    let (mut formatter, mut skipped) = (Formatter::default(), BTreeSet::new());
+    let mut formatter = Formatter::default();
+    let mut skipped = BTreeSet::new();
     let progress = Progress::counting("exporting znodes", Some(listed.len()));
     let mut jobs = ChangedJobs::default();
     let mut batches =
@@ -85,7 +86,8 @@ async fn export_subtree(client: &Client, root: &str) -> Result<(), Failure> {
             };
             reject_masked_acl(path, &znode.acl)?;
             if znode.sequence > MAX_SEQUENCE {
-                let (path, reason) = (text::line(path), too_large_counter(znode.sequence));
+                let path = text::line(path);
+                let reason = too_large_counter(znode.sequence);
                 crate::print_error(format_args!("warning: {path}: {reason}"));
             }
             jobs.add(path, &znode);
@@ -205,7 +207,8 @@ async fn read_despite_hidden_data(
     znodes: &Tree,
     paths: &[(String, usize)],
 ) -> Result<FoundTree, Failure> {
-    let (mut hidden, mut readable) = (FoundTree::new(), Vec::new());
+    let mut hidden = FoundTree::new();
+    let mut readable = Vec::new();
     for batch in batches(paths, |(_, size)| *size) {
         let request = |(path, _): &(String, usize)| (client.get(path), client.get_acl(path));
         let pending = Vec::from_iter(batch.iter().map(request));

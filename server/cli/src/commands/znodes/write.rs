@@ -91,7 +91,8 @@ fn data(argument: &str, target: &Target) -> Result<Vec<u8>, Failure> {
 
 pub(super) async fn create(arguments: &Create) -> Result<u8, Failure> {
     let target = &arguments.target;
-    let (data, mut acl) = (data(&arguments.data, target)?, parse_acls(&arguments.acl)?);
+    let data = data(&arguments.data, target)?;
+    let mut acl = parse_acls(&arguments.acl)?;
     if acl.is_empty() {
         acl = Acl::client_default();
     }
@@ -150,7 +151,8 @@ pub(super) async fn delete(arguments: &Delete) -> Result<u8, Failure> {
 }
 
 pub(super) async fn acl(arguments: &AclArgs) -> Result<u8, Failure> {
-    let (target, acl) = (&arguments.target, parse_acls(&arguments.acl)?);
+    let target = &arguments.target;
+    let acl = parse_acls(&arguments.acl)?;
     let work = async |client: &Client, path: &str| {
         if acl.is_empty() {
             let (acl, _) = client.get_acl(path).await?;

@@ -32,7 +32,8 @@ pub(super) fn decompress(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
 /// Decompresses a snappy-java stream, which is a header followed by length-prefixed blocks.
 fn decompress_snappy(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut rest = bytes.strip_prefix(SNAPPY_MAGIC)?.get(SNAPPY_HEADER - SNAPPY_MAGIC.len()..)?;
-    let (mut decompressed, mut decoder) = (Vec::new(), snap::raw::Decoder::new());
+    let mut decompressed = Vec::new();
+    let mut decoder = snap::raw::Decoder::new();
     while let Some((length, tail)) = rest.split_first_chunk::<4>() {
         let (block, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)?;
         decompressed.extend(decoder.decompress_vec(block).ok()?);

@@ -18,7 +18,8 @@ pub(super) fn replay(files: &Files, allows_missing_logs: bool) -> Result<History
     let mut history = load_newest_snapshot(files)?;
     // A log's name shows that the transaction before its first one exists.
     files.logs.iter().for_each(|(first, _)| history.expect_zxid(first.saturating_sub(1)));
-    let (mut has_transactions, start) = (false, first_needed_log(files, history.last_zxid()));
+    let mut has_transactions = false;
+    let start = first_needed_log(files, history.last_zxid());
     for (_, path) in &files.logs[start..] {
         tracing::info!("replaying the log {}", path.display());
         let bytes = fs::read(path).map_err(|error| error_at(path, error))?;

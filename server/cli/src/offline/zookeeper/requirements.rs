@@ -35,7 +35,8 @@ pub(super) fn warnings(state: &StateMachine) -> Vec<String> {
         paths.extend(node.children().map(|child| child.as_str()));
         for ((applies, _), (count, example)) in REQUIREMENTS.iter().zip(&mut found) {
             if applies(node) {
-                (*count, *example) = (*count + 1, path);
+                *count = *count + 1;
+                *example = path;
             }
         }
     }

@@ -59,7 +59,8 @@ fn line(level: Level, module: &str, mut fields: Map<String, Value>) -> String {
         fields: Map<String, Value>,
         module: &'a str,
     }
-    let (timestamp, message) = (format!("{:.6}", Timestamp::now()), fields.remove("message"));
+    let timestamp = format!("{:.6}", Timestamp::now());
+    let message = fields.remove("message");
     let message = message.unwrap_or_else(|| "".into());
     let record = Record { timestamp, level: level.as_str(), message, fields, module };
     let text = serde_json::to_string(&record).expect("JSON values always serialize");
@@ -79,7 +80,8 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let (mut fields, metadata) = (JsonFields(Map::new()), event.metadata());
+        let mut fields = JsonFields(Map::new());
+        let metadata = event.metadata();
         event.record(&mut fields);
         writer.write_str(&line(*metadata.level(), metadata.target(), fields.0))
     }

@@ -27,8 +27,8 @@ impl TaskSelection {
         &self,
         tasks: &'a [TaskDefinition],
     ) -> Result<Vec<&'a TaskDefinition>, String> {
-        let (only, except) =
-            (matching("--only", &self.only, tasks)?, matching("--except", &self.except, tasks)?);
+        let only = matching("--only", &self.only, tasks)?;
+        let except = matching("--except", &self.except, tasks)?;
         let is_selected = |task: &&TaskDefinition| {
             let name = task.current_name();
             (only.is_empty() || only.contains(name)) && !except.contains(name)

@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn ten_thousand_names_share_a_bounded_number_of_series() {
-        let (mut metrics, mut exposition) = (TaskMetrics::default(), Exposition::default());
+        let mut metrics = TaskMetrics::default();
+        let mut exposition = Exposition::default();
         metrics.record_start(&"x".repeat(1 << 20), Duration::ZERO);
         for number in (0..10_000).chain([0]) {
             metrics.record_outcome(&format!("t{number}"), "done", Duration::from_millis(250));

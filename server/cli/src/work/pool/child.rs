@@ -209,7 +209,8 @@ impl Slot {
 
     /// Notes that the child is calling the handler.
     pub(super) fn confirm(&mut self, now: Instant) {
-        (self.stage, self.take_back_at) = (SlotStage::Running, None);
+        self.stage = SlotStage::Running;
+        self.take_back_at = None;
         self.since = now.min(self.since);
         self.reported_at = self.since;
     }

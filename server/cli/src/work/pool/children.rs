@@ -41,7 +41,8 @@ impl Pool {
         }
         self.catalog = Some(catalog);
         self.children.entry(id).and_modify(|child| {
-            (child.phase, child.responded_at) = (ChildPhase::Ready, now);
+            child.phase = ChildPhase::Ready;
+            child.responded_at = now;
             child.features = features;
         });
         let ready = self.children.values().filter(|child| child.is_ready()).count();
@@ -81,7 +82,8 @@ impl Pool {
     /// Handles the exit of a child and all its descendants.
     pub(in crate::work) fn on_exit(&mut self, id: ChildId, exit: &ChildExit, now: Instant) {
         let Some(child) = self.children.remove(&id) else { return };
-        let (reason, is_busy) = (format!("the process {exit}"), child.is_busy());
+        let reason = format!("the process {exit}");
+        let is_busy = child.is_busy();
         let verdict = match child.phase {
             ChildPhase::Killed(verdict) => verdict,
             ChildPhase::Closing { .. } => return,

@@ -47,7 +47,8 @@ impl Pool {
     /// Gives the waiting offers to the least loaded children that have room.
     pub(super) fn place_offers(&mut self, now: Instant) {
         // Whether an offer of each kind is left, by `is_exclusive`. No later one may overtake it.
-        let (mut is_left, mut index) = ([false; 2], 0);
+        let mut is_left = [false; 2];
+        let mut index = 0;
         while let Some(Offer { slot, .. }) = self.offers.get(index) {
             let kind = usize::from(slot.is_exclusive);
             let find = || self.find_slot(slot).or_else(|| self.find_queue(slot, now));
@@ -111,7 +112,8 @@ impl Pool {
         let Some(Offer { slot, .. }) = self.offers.remove(index) else { return };
         child.tasks += 1;
         child.is_retiring = self.settings.max_tasks.is_some_and(|max| child.tasks >= max);
-        let (run, runs_at_once) = (slot.run.clone(), slot.terms.runs_at_once);
+        let run = slot.run.clone();
+        let runs_at_once = slot.terms.runs_at_once;
         child.slots.push_back(slot);
         match runs_at_once {
             true => self.send(id, run.id, now),

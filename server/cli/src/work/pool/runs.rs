@@ -163,7 +163,8 @@ impl Pool {
         if let Some((deadline, _)) = slot.deadline() {
             stop.kill_at = stop.kill_at.min(deadline.max(now) + CLEANUP_TIME);
         }
-        let (kill_at, reason) = (stop.kill_at, stop.ending.reason().to_owned());
+        let kill_at = stop.kill_at;
+        let reason = stop.ending.reason().to_owned();
         let timed_out = slot.stopping.is_none() && stop.ending.is_timeout();
         match &mut slot.stopping {
             None => slot.stopping = Some((stop, now.saturating_duration_since(slot.since))),

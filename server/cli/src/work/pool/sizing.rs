@@ -168,7 +168,8 @@ impl Pool {
         let missing = missing.min(MAX_LOADING - self.count(PoolChild::is_loading));
         if self.may_spawn {
             for _ in 0..missing {
-                let (id, deadline) = (self.next_id(), after(now, self.settings.import_timeout));
+                let id = self.next_id();
+                let deadline = after(now, self.settings.import_timeout);
                 self.children.insert(id, PoolChild::new(deadline, now));
                 self.commands.push(PoolCommand::Spawn(id));
             }

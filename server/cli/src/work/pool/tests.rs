@@ -54,7 +54,8 @@ struct Scene {
 
 impl Scene {
     fn new(settings: PoolSettings) -> Scene {
-        let (now, processes) = (Instant::now(), settings.processes as u64);
+        let now = Instant::now();
+        let processes = settings.processes as u64;
         let pool = Pool::new(settings, Respawn::first_start(), now);
         let mut scene = Scene { pool, now, runs: Vec::new(), last_child: 0 };
         scene.plan();
@@ -118,7 +119,9 @@ impl Scene {
     }
 
     fn offer(&mut self, task: u32, name: &str, terms: AttemptTerms) -> Vec<String> {
-        let (task, name, payload) = (task_id(task), name.to_owned(), Bytes::new());
+        let task = task_id(task);
+        let name = name.to_owned();
+        let payload = Bytes::new();
         self.pool.on_offer(
             Assignment { task, payload, attempt: 1, token: 1, name },
             terms,

@@ -98,7 +98,8 @@ impl ChildSocket {
 
     /// Reads the bytes that are in the socket now, which the runtime may not have noticed yet.
     pub(super) fn read_queued(&mut self) -> io::Result<()> {
-        let (mut unread, mut chunk) = (ioctl_fionread(self.fd()?)?, [0; READ_BYTES]);
+        let mut unread = ioctl_fionread(self.fd()?)?;
+        let mut chunk = [0; READ_BYTES];
         while unread > 0
             && let Ok(length @ 1..) = rustix::io::read(self.fd()?, &mut chunk)
         {
@@ -125,7 +126,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn deferred_socket_writes_at_once_and_reads_after_the_delay() {
         let (ours, mut child) = StdUnixStream::pair().unwrap();
-        let (mut socket, started) = (ChildSocket::new(ours).unwrap(), Instant::now());
+        let mut socket = ChildSocket::new(ours).unwrap();
+        let started = Instant::now();
         socket.defer_reads().unwrap();
         socket.output.extend_from_slice(b"s");
         child.write_all(b"a").unwrap();

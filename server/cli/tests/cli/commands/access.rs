@@ -134,7 +134,8 @@ async fn start_team(client: &Client, root: &str) -> (Master, JoinHandle<()>) {
 }
 
 async fn list(operator: &Client, root: &str) -> Vec<String> {
-    let (mut found, mut next) = (Vec::new(), vec![root.to_owned()]);
+    let mut found = Vec::new();
+    let mut next = vec![root.to_owned()];
     while let Some(path) = next.pop() {
         let (names, _) = operator.get_children(&path).await.unwrap_or_default();
         next.extend(names.iter().map(|name| format!("{path}/{name}")));
@@ -146,7 +147,8 @@ async fn list(operator: &Client, root: &str) -> Vec<String> {
 /// Asserts that `outsider` can neither read nor change any znode of the subtree.
 async fn assert_closed(operator: &Client, outsider: &Client, root: &str) {
     for path in list(operator, root).await {
-        let (child, open) = (format!("{path}/child"), Acl::open_unsafe());
+        let child = format!("{path}/child");
+        let open = Acl::open_unsafe();
         for attempt in [
             outsider.get(&path).await.map(drop),
             outsider.set(&path, "forged", -1).await.map(drop),
@@ -237,7 +239,8 @@ async fn password_changes_and_reader_is_removed_while_jobs_run() {
     let deploy = async |credentials| {
         let client = connect(&server, credentials, Acl::open_unsafe()).await;
         let (master, worker) = start_team(&client, "/shop").await;
-        let (queue, is_stopped) = (TaskQueue::new(client, "/shop"), Arc::<AtomicBool>::default());
+        let queue = TaskQueue::new(client, "/shop");
+        let is_stopped = Arc::<AtomicBool>::default();
         let stop = is_stopped.clone();
         let submitter = tokio::spawn(async move {
             while !is_stopped.load(Ordering::Relaxed) {
@@ -273,7 +276,8 @@ async fn password_changes_and_reader_is_removed_while_jobs_run() {
 /// Follows "Remove a user" of docs/servers/credentials.md, on a server that has only a JAAS file.
 #[test]
 fn removed_sasl_user_cannot_log_in_and_the_logs_say_why() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), [free_port(), free_port()]);
+    let dir = tempfile::tempdir().unwrap();
+    let ports = [free_port(), free_port()];
     let [address, admin] = ports.map(|port| format!("127.0.0.1:{port}"));
     let settings = format!(
         "dataDir=data\nclientPortAddress=127.0.0.1\nclientPort={}\nadmin.serverPort={}\n\
@@ -289,7 +293,8 @@ fn removed_sasl_user_cannot_log_in_and_the_logs_say_why() {
     };
     let serve = |users: &str| {
         write(dir.path(), "jaas.conf", &format!("Server {{ module required {users}; }};"));
-        let (mut serve, log) = (command("serve --config zoo.cfg"), dir.path().join("log"));
+        let mut serve = command("serve --config zoo.cfg");
+        let log = dir.path().join("log");
         let mut server = ServerProcess::spawn(&mut serve, &address, &log).unwrap();
         server.wait_until(|server| server.log().contains("serving on")).unwrap();
         server

@@ -113,7 +113,8 @@ fn invalid_input_is_rejected_before_anything_is_imported() {
 
 #[test]
 fn follow_copies_a_busy_source_across_a_disconnect() {
-    let (old, new) = (server(), server());
+    let old = server();
+    let new = server();
     populate(&old);
     let relay = Relay::to(&old.address()).unwrap();
     let mut writer = RawClient::connect(&old.address());
@@ -148,7 +149,8 @@ fn follow_copies_a_busy_source_across_a_disconnect() {
 
 #[test]
 fn follow_seals_a_new_read_only_znode_without_another_change() {
-    let (old, new) = (server(), server());
+    let old = server();
+    let new = server();
     let mut following = Running::start(pinfold(&new, &["follow", &old.address()]));
     assert!(following.line().starts_with("the copy is complete"));
     // While `follow` is suspended, it cannot see the znode before it becomes read-only.
@@ -167,8 +169,10 @@ fn follow_seals_a_new_read_only_znode_without_another_change() {
 
 #[test]
 fn follow_waits_for_a_lagging_source_server() {
-    let (mut old, new) = (Ensemble::of(3), server());
-    let (leader, faults) = (old.leader(), tempfile::NamedTempFile::new().unwrap());
+    let mut old = Ensemble::of(3);
+    let new = server();
+    let leader = old.leader();
+    let faults = tempfile::NamedTempFile::new().unwrap();
     let lagging = (leader + 1) % 3;
     old.stop(lagging);
     old.texts[lagging] += &format!("pinfold.diskFaults={}\n", faults.path().display());
@@ -184,12 +188,14 @@ fn follow_waits_for_a_lagging_source_server() {
 
 #[test]
 fn follow_rejects_arguments_that_would_destroy_data() {
-    let (full, empty) = (server(), server());
+    let full = server();
+    let empty = server();
     populate(&full);
     let before = stdout_of(&full, &["export", "/"]);
     let swapped = stderr_of(&full, &["follow", &empty.address(), "--overwrite", "--once"]);
     assert!(swapped.contains("check that --hosts names the servers to copy to"), "{swapped}");
-    let (whole, part) = (full.address(), format!("{}/app/queue", full.address()));
+    let whole = full.address();
+    let part = format!("{}/app/queue", full.address());
     for (from, to) in [(&whole, &part), (&part, &whole)] {
         let nested = stderr_of(&full, &["follow", from, "--hosts", to, "--overwrite", "--once"]);
         assert!(nested.contains("a subtree of the other"), "{nested}");

@@ -88,7 +88,8 @@ fn check_fails_while_the_disk_of_an_idle_follower_hangs() {
 
 #[test]
 fn tls_only_ensemble_is_inspected_and_hands_over() {
-    let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new("CA"));
+    let directory = tempfile::tempdir().unwrap();
+    let authority = Authority::new("CA");
     let key_store = write(directory.path(), "server.pem", &authority.issue("server").pem());
     let trusted = write(directory.path(), "ca.pem", &authority.pem);
     let (_ensemble, addresses) = start(|port| {
@@ -98,7 +99,8 @@ fn tls_only_ensemble_is_inspected_and_hands_over() {
             key_store.display()
         )
     });
-    let (hosts, ca) = (addresses.join(","), trusted.to_str().unwrap());
+    let hosts = addresses.join(",");
+    let ca = trusted.to_str().unwrap();
     settled(&hosts, &["members", "--tls-ca", ca], has_all_roles);
     let leader = settled(&hosts, &["leader", "--tls-ca", ca], |found| found.len() == 1);
     let address = leader[0]["address"].as_str().unwrap();

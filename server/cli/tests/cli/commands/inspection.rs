@@ -88,7 +88,8 @@ fn ensemble_commands_report_roles_and_remove_a_member() {
 
 #[test]
 fn follow_mirrors_changes_until_interrupted() {
-    let (old, new) = (server(), server());
+    let old = server();
+    let new = server();
     for args in [["create", "/app", "one"], ["create", "/app/below", "x"]] {
         stdout_of(&old, &args);
     }

@@ -42,7 +42,8 @@ fn pause_and_limit_show_in_the_counts_and_the_status() {
 
     succeed(&server, "resume /q --name mail");
     succeed(&server, "limit /q --name mail --remove");
-    (expected["paused"], expected["limit"]) = (false.into(), Value::Null);
+    expected["paused"] = false.into();
+    expected["limit"] = Value::Null;
     assert_eq!(object(&server, "counts /q --name mail"), expected);
     for line in ["limit /q --name mail", "pause /q --name a --worker w", "run-now /q"] {
         assert_ne!(queue(&server, line).0, 0, "{line}");

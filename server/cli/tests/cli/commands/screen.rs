@@ -25,7 +25,8 @@ impl Screen {
     fn start(mut command: Command, stdout: Option<Stdio>) -> Screen {
         let pty = nix::pty::openpty(None, None).unwrap();
         // `try_clone` sets close-on-exec, which keeps the terminal out of other tests' programs.
-        let (master, slave) = (pty.master.try_clone().unwrap(), pty.slave.try_clone().unwrap());
+        let master = pty.master.try_clone().unwrap();
+        let slave = pty.slave.try_clone().unwrap();
         drop(pty);
         command.stdout(stdout.unwrap_or_else(|| slave.try_clone().unwrap().into())).stderr(slave);
         Screen { child: command.spawn().unwrap(), terminal: master.into(), shown: Vec::new() }
@@ -67,7 +68,8 @@ fn show(command: Command, end: &str) -> String {
 fn terminal_gets_escaped_text_and_a_pipe_gets_the_data() {
     let server = server();
     let command = |args: &[&str]| pinfold(&server, args);
-    let (failed, done) = ("t-0000000000", "t-0000000001");
+    let failed = "t-0000000000";
+    let done = "t-0000000001";
     stdout_of(&server, &["queue", "submit", "/q", MARKED, "--max-attempts", "1"]);
     let fails = ["queue", "work", "/q", "--tasks", "1", "--", "sh", "-c", "cat >&2; exit 1"];
     show(command(&fails), "\\u{202e}z");

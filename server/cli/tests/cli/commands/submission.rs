@@ -72,8 +72,10 @@ fn unlimited_attempts_are_stored_as_the_largest_limit() {
 fn dead_letters_are_selected_by_cause() {
     let server = server();
     let submit = || stdout(&server, &["queue", "submit", "/q", "x", "--max-attempts", "1"]);
-    let (failed, cancelled) = (submit(), submit());
-    let (failed, cancelled) = (failed.trim(), cancelled.trim());
+    let failed = submit();
+    let cancelled = submit();
+    let failed = failed.trim();
+    let cancelled = cancelled.trim();
     run(&server, &["queue", "cancel", "/q", cancelled]);
     run(&server, &["queue", "work", "/q", "--tasks", "1", "--", "false"]);
     let shown = stdout(&server, &["queue", "show", "/q", cancelled, "--json"]);

@@ -32,7 +32,8 @@ fn stderr_is_streamed_with_bounded_memory() {
     assert_eq!(line, format!("{task}: first\n"));
     std::fs::write(gate, "").unwrap();
     let prefix = format!("{task}: ").into_bytes();
-    let (mut zeros, mut line) = (0, Vec::new());
+    let mut zeros = 0;
+    let mut line = Vec::new();
     while !line.ends_with(b"then\n") {
         line.clear();
         log.read_until(b'\n', &mut line).unwrap();

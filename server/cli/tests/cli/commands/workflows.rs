@@ -7,7 +7,8 @@ fn after_orders_tasks_and_replay_revives_them() {
     let server = server();
     let queue = |args: &[&str]| run(&server, &[&["queue"], args].concat());
     let stdout = |args: &[&str]| text(&queue(args).stdout).trim().to_owned();
-    let (first, second) = (stdout(&["submit", "/q", "a"]), stdout(&["submit", "/q", "b"]));
+    let first = stdout(&["submit", "/q", "a"]);
+    let second = stdout(&["submit", "/q", "b"]);
     let both = format!("{first},{second}");
     let last = stdout(&["submit", "/q", "c", "--priority", "9", "--after", &both]);
     let status = stdout(&["status", "/q", &last]);

@@ -51,7 +51,8 @@ fn subtree_round_trips_through_export_and_import() {
     let server = server();
     let directory = tempfile::tempdir().unwrap();
     let path_of = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
-    let (valid, broken) = (path_of("whole"), path_of("broken"));
+    let valid = path_of("whole");
+    let broken = path_of("broken");
     stdout_of(&server, &["create", "/from", "text\n\u{1b}[2J"]);
     let mut binary = pinfold(&server, &["create", "/from/b", "-"]);
     let mut binary = binary.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();

@@ -153,7 +153,8 @@ impl CappedServer {
         }
         let mut command = Command::new("sh");
         command.args(["-c", &caps, "sh", env!("CARGO_BIN_EXE_pinfold"), "serve", "--config"]);
-        let (address, log) = (format!("127.0.0.1:{port}"), directory.path().join("server.log"));
+        let address = format!("127.0.0.1:{port}");
+        let log = directory.path().join("server.log");
         let process = ServerProcess::spawn(command.arg(file), &address, &log).unwrap();
         let mut server = CappedServer { process, directory, peer_port, admin_port };
         server.wait_until_serving();
@@ -194,7 +195,8 @@ fn extra_connection_is_closed(server: &mut CappedServer) {
 }
 
 fn idle_is_closed(server: &mut CappedServer, first_bytes: &[u8]) {
-    let (started, mut idle) = (Instant::now(), connection(server.address()));
+    let started = Instant::now();
+    let mut idle = connection(server.address());
     idle.send(first_bytes).unwrap();
     idle.rest().unwrap();
     assert!(started.elapsed() >= Duration::from_millis(TIMEOUT_MS as u64));
@@ -270,7 +272,8 @@ fn stalled_watchers_are_closed(server: &mut CappedServer, count: usize) {
         client.call(OpCode::AddWatch, &AddWatchRequest { path: "/".into(), mode: 1 });
         client
     };
-    let (mut writer, stalled) = (watcher(), (0..count).map(|_| watcher()).collect::<Vec<_>>());
+    let mut writer = watcher();
+    let stalled = (0..count).map(|_| watcher()).collect::<Vec<_>>();
     stalled.iter().for_each(|it| it.session.connection.limit_unread(64 << 10).unwrap());
     while server.metric("slow_clients_closed") < count {
         for _ in 0..5 {
@@ -289,13 +292,15 @@ fn extra_watch_is_rejected(server: &mut CappedServer) {
 }
 
 fn long_watches_are_rejected(server: &mut CappedServer) {
-    let (mut client, name) = (server.client(), "n".repeat(BUDGET / 8));
+    let mut client = server.client();
+    let name = "n".repeat(BUDGET / 8);
     let codes = [0, 1, 2, 3].map(|n| client.exists(&format!("/{name}{n}"), true));
     assert_eq!(codes[2..], [ErrorCode::NoNode, ErrorCode::QuotaExceeded]);
 }
 
 fn data_beyond_the_limit_is_rejected(server: &mut CappedServer) {
-    let (mut client, request) = (server.client(), create("/n-", &"x".repeat(BUDGET / 8), 2));
+    let mut client = server.client();
+    let request = create("/n-", &"x".repeat(BUDGET / 8), 2);
     (0..7).for_each(|_| assert_eq!(client.code(OpCode::Create, &request), ErrorCode::Ok));
     assert_eq!(client.code(OpCode::Create, &request), ErrorCode::QuotaExceeded);
     for message in ["more than 75% of pinfold.dataBytes", "has reached pinfold.dataBytes"] {

@@ -34,7 +34,8 @@ impl Scratch {
 
     /// Creates the directory `data`, with snapshots, and its backup `backup`.
     fn populated() -> Scratch {
-        let (scratch, data) = (Scratch::new(), populated_directory());
+        let scratch = Scratch::new();
+        let data = populated_directory();
         fs::rename(data.path(), scratch.path("data")).unwrap();
         scratch.json("backup data backup");
         scratch
@@ -63,7 +64,8 @@ impl Scratch {
 
     /// Runs a command that must fail with `status`, print `message` and change nothing.
     fn fails(&self, line: &str, status: i32, message: &str) {
-        let (before, result) = (tree(self.0.path()), self.run(line));
+        let before = tree(self.0.path());
+        let result = self.run(line);
         assert_eq!(result.status, Some(status), "{line}: {result:?}");
         assert!(result.err.contains(message) || result.out.contains(message), "{line}: {result:?}");
         assert!(tree(self.0.path()) == before, "{line} changed a file");
@@ -356,7 +358,8 @@ fn restored_files_belong_to_the_owner_of_the_directory() {
 #[test]
 fn restore_and_dump_need_no_identity_file() {
     let scratch = Scratch::populated();
-    let (file, (_, znodes)) = (scratch.path("data/pinfold.id"), scratch.restore("data"));
+    let file = scratch.path("data/pinfold.id");
+    let (_, znodes) = scratch.restore("data");
     let intact = fs::read(&file).unwrap();
     for damaged in [Some(&intact[1..]), Some(&[0; 64][..]), Some(&[][..]), None] {
         damaged.map_or_else(|| fs::remove_file(&file), |bytes| fs::write(&file, bytes)).unwrap();
@@ -417,7 +420,8 @@ fn metrics_file_shows_the_last_success_and_a_stopped_source() {
 
     let _server = start(&scratch.path("data"));
     assert_eq!(scratch.run(line).err, "");
-    let (last, written) = (scratch.json(line)["last"].take(), metrics());
+    let last = scratch.json(line)["last"].take();
+    let written = metrics();
     assert!(written.contains(&format!("last_record{labels} {last}\n")), "{written}");
     assert!(written.contains(&format!("source_running{labels} 1\n")), "{written}");
     assert_eq!(scratch.path("backup.prom").metadata().unwrap().mode() & 0o777, 0o644);
@@ -430,7 +434,8 @@ fn metrics_file_shows_the_last_success_and_a_stopped_source() {
 
 #[test]
 fn data_time_advances_only_while_the_source_has_its_ensemble() {
-    let (scratch, mut ensemble) = (Scratch::new(), Ensemble::of(3));
+    let scratch = Scratch::new();
+    let mut ensemble = Ensemble::of(3);
     ensemble.connect(0).create("/written", "");
     let data = ensemble.config(0).data_dir;
     let line = format!("backup {} backup --metrics-file backup.prom --json", data.display());
@@ -452,7 +457,8 @@ fn data_time_advances_only_while_the_source_has_its_ensemble() {
     ensemble.stop(1);
     ensemble.stop(2);
     wait_until(&|| back_up().1.contains("has shown no contact with its ensemble"));
-    let (seconds, metrics) = (back_up().0.as_second(), scratch.path("backup.prom"));
+    let seconds = back_up().0.as_second();
+    let metrics = scratch.path("backup.prom");
     let metrics = fs::read_to_string(metrics).unwrap();
     let sample = metrics.lines().find(|line| line.starts_with("pinfold_backup_data_timestamp"));
     assert!(sample.unwrap().ends_with(&format!(" {seconds}")), "{metrics}");

@@ -35,7 +35,8 @@ fn stderr_of(args: &[&str], sources: &[&Path]) -> String {
 fn state_round_trips_through_zookeeper_format() {
     let directory = populated_directory();
     let temp = tempfile::tempdir().unwrap();
-    let (zookeeper_dir, imported_dir) = (temp.path().join("there"), temp.path().join("back"));
+    let zookeeper_dir = temp.path().join("there");
+    let imported_dir = temp.path().join("back");
     let export = ["export", "--json", "--data-dir", directory.path().to_str().unwrap()];
     let exported = json_of(&[&export[..], &["--zookeeper"]].concat(), &[&zookeeper_dir]);
     assert!(exported["znodes"].as_u64().unwrap() >= 100, "{exported}");
@@ -91,7 +92,8 @@ fn exported_sessions_do_not_get_a_derived_password() {
 fn import_rejects_invalid_zookeeper_data_and_creates_nothing() {
     let directory = populated_directory();
     let temp = tempfile::tempdir().unwrap();
-    let (zookeeper_dir, target) = (temp.path().join("there"), temp.path().join("target"));
+    let zookeeper_dir = temp.path().join("there");
+    let target = temp.path().join("target");
     let pinfold_dir = directory.path().to_str().unwrap();
     json_of(&["export", "--json", "--data-dir", pinfold_dir, "--zookeeper"], &[&zookeeper_dir]);
     let target = target.to_str().unwrap();
@@ -122,7 +124,8 @@ fn import_rejects_invalid_zookeeper_data_and_creates_nothing() {
 #[test]
 fn backup_under_load_restores_a_consistent_state() {
     let temp = tempfile::tempdir().unwrap();
-    let (directory, backup) = (temp.path().join("data"), temp.path().join("backup"));
+    let directory = temp.path().join("data");
+    let backup = temp.path().join("backup");
     let server = start(&directory);
     let address = server.address();
     let mut client = RawClient::connect(&address);
@@ -186,7 +189,8 @@ fn backup_under_load_restores_a_consistent_state() {
 #[test]
 fn export_names_the_setting_that_ttl_znodes_need() {
     let temp = tempfile::tempdir().unwrap();
-    let (data, exported) = (temp.path().join("data"), temp.path().join("exported"));
+    let data = temp.path().join("data");
+    let exported = temp.path().join("exported");
     let builder = pinfold_server::Server::builder().property("extendedTypesEnabled", "true");
     let server = builder.unwrap().data_dir(&data).start().unwrap();
     let created = pinfold(&["create", "/lease", "--ttl", "24h", "--hosts", &server.address()], &[]);

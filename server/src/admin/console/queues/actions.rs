@@ -117,7 +117,8 @@ pub(in crate::admin::console) async fn act(
         let schemes = shared.config.sasl.enforced_schemes().unwrap_or_default();
         ids.extend(schemes.into_iter().map(|scheme| Id::new(scheme, user.clone())));
     }
-    let (serve, address) = (console.serve_local, caller.address());
+    let serve = console.serve_local;
+    let address = caller.address();
     let connector = LocalConnector { shared: shared.clone(), serve, address, ids };
     let run = ActionRun { connector, request: &request, user };
     tokio::time::timeout(ACTION_TIMEOUT, run.finish()).await.unwrap_or_else(|_| {

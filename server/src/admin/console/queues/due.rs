@@ -42,7 +42,8 @@ impl DueCounts {
         // The long queues come last, and share the reads that the short ones have left.
         let mut queues = Vec::from_iter(queues);
         queues.sort_by_key(|(_, totals)| totals.waiting);
-        let (mut earlier, mut budget) = (std::mem::take(&mut self.0), READS_PER_ROUND);
+        let mut earlier = std::mem::take(&mut self.0);
+        let mut budget = READS_PER_ROUND;
         for (at, (root, _)) in queues.iter().enumerate() {
             let mut count = earlier.remove(root).unwrap_or_default();
             let mut share = budget / (queues.len() - at);

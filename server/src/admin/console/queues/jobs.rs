@@ -42,7 +42,8 @@ pub(in crate::admin::console) fn overview(
     query: &Query,
     ids: &[Id],
 ) -> Result<Value, HttpError> {
-    let (filter, after) = (parse_filter(query)?, optional(query, "after"));
+    let filter = parse_filter(query)?;
+    let after = optional(query, "after");
     inspect(console, query, ids, |queue| Ok(json!(queue.overview(&filter, after)?)))
 }
 
@@ -52,7 +53,8 @@ pub(in crate::admin::console) fn jobs(
     query: &Query,
     ids: &[Id],
 ) -> Result<Value, HttpError> {
-    let (filter, after) = (parse_filter(query)?, optional(query, "after"));
+    let filter = parse_filter(query)?;
+    let after = optional(query, "after");
     let is_descending = is_descending(query)?;
     inspect(console, query, ids, |queue| {
         Ok(json!(queue.jobs(&filter, after, is_descending, TASKS_PER_PAGE)?))
@@ -65,7 +67,8 @@ pub(in crate::admin::console) fn job_ids(
     query: &Query,
     ids: &[Id],
 ) -> Result<Value, HttpError> {
-    let (filter, after) = (parse_filter(query)?, optional(query, "after"));
+    let filter = parse_filter(query)?;
+    let after = optional(query, "after");
     inspect(console, query, ids, |queue| Ok(json!(queue.job_ids(&filter, after)?)))
 }
 

@@ -43,7 +43,8 @@ impl LocalConnector {
     fn open_socket(&self) -> io::Result<LocalSocket> {
         let shared = &self.shared;
         let (client_end, server_end) = UnixStream::pair()?;
-        let (peer, wall_ms) = (SocketAddr::new(self.address, 0), shared.environment.wall_ms());
+        let peer = SocketAddr::new(self.address, 0);
+        let wall_ms = shared.environment.wall_ms();
         let admitted =
             shared.connections.admit(peer, self.ids.clone(), &shared.config.limits, wall_ms);
         let connection = admitted

@@ -32,7 +32,8 @@ impl CallerTree<'_> {
         limit: usize,
         mut visit: impl FnMut(&str, &Inspector<'_>) -> Result<(), Error>,
     ) -> Option<String> {
-        let (mut position, mut visited) = (after.unwrap_or_default().to_owned(), 0);
+        let mut position = after.unwrap_or_default().to_owned();
+        let mut visited = 0;
         for _ in 0..MAX_CANDIDATES {
             let root = self.shared.state().queue_candidates_after(&position).next()?.to_string();
             if visited == limit {

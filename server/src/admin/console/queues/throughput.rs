@@ -56,7 +56,8 @@ pub(super) struct Chart {
 
 impl Chart {
     pub(super) fn empty(shared: &Shared, range: ChartRange) -> Chart {
-        let (now_ms, step_ms) = (shared.clock.now_ms(), range as i64 * SLOT_MS);
+        let now_ms = shared.clock.now_ms();
+        let step_ms = range as i64 * SLOT_MS;
         let end_ms = shared.environment.wall_ms() + step_ms - now_ms % step_ms;
         Chart { end_ms, step_ms, bars: vec![None; BARS], current_slot: now_ms / SLOT_MS }
     }
@@ -143,7 +144,8 @@ pub(in crate::admin::console) struct Throughput {
 
 impl Throughput {
     pub(in crate::admin::console) fn new(shared: &Shared) -> Throughput {
-        let (by_root, started_ms) = (HashMap::new(), shared.environment.wall_ms());
+        let by_root = HashMap::new();
+        let started_ms = shared.environment.wall_ms();
         let histories = Mutex::new(QueueHistories { by_root, started_ms, searched_zxid: None });
         Throughput { histories, due: Mutex::default() }
     }

@@ -142,7 +142,8 @@ impl Cancellation<'_> {
         by: &str,
     ) -> Vec<MultiOp> {
         let (data, stat) = found;
-        let (cause, now_ms) = (Cause::Cancelled, now(self.client));
+        let cause = Cause::Cancelled;
+        let now_ms = now(self.client);
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
         match decode::<TaskHead>(data) {
             Ok((head, payload)) => {

@@ -67,8 +67,8 @@ impl TaskQueue {
         if causes.is_empty() {
             return Ok(tasks);
         }
-        let (mut letters, mut selected) =
-            (read_letters(&inner.client, &inner.layout, tasks), Vec::new());
+        let mut letters = read_letters(&inner.client, &inner.layout, tasks);
+        let mut selected = Vec::new();
         while let Some(letter) = letters.try_next().await? {
             selected.extend(causes.contains(&letter.cause).then_some(letter.task));
         }
@@ -170,7 +170,8 @@ impl TaskQueue {
     /// Returns an error if the session ends or the server rejects a request. The outcome is
     /// `MaybeApplied` if other dead letters were replayed.
     pub async fn replay_dead(&self, causes: &[Cause]) -> Result<Vec<TaskId>, Error> {
-        let (mut replayed, mut errors) = (Vec::new(), Vec::new());
+        let mut replayed = Vec::new();
+        let mut errors = Vec::new();
         for outcome in self.replay_many(&self.dead_tasks(causes).await?).await {
             match outcome {
                 Ok(task) => replayed.push(task),
@@ -249,7 +250,8 @@ impl TaskQueue {
 
     fn sweep(&self) -> RetentionSweep {
         let inner = self.inner();
-        let (client, layout) = (inner.client.clone(), inner.layout.clone());
+        let client = inner.client.clone();
+        let layout = inner.layout.clone();
         RetentionSweep { client, layout, check: None, discards: inner.discards.clone() }
     }
 }

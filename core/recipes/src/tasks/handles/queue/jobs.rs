@@ -73,7 +73,8 @@ impl TaskQueue {
     /// Returns an error if the session ends. If the server rejects a request for one job, the
     /// others are still retried, and the first rejection is returned.
     pub async fn retry_jobs(&self, selection: &JobSelection) -> Result<u64, Error> {
-        let (jobs, mut tally) = (self.select_jobs(selection).await?, Tally::default());
+        let jobs = self.select_jobs(selection).await?;
+        let mut tally = Tally::default();
         for (job, outcome) in jobs.iter().zip(self.retry_many(&jobs).await) {
             tally.add(outcome.map(|outcome| outcome.is_revived(job)));
         }
@@ -85,7 +86,8 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::retry_jobs`].
     pub async fn run_now_many(&self, tasks: &[TaskId]) -> Result<u64, Error> {
-        let (limit, mut tally) = (window(&self.session().0, MAX_IN_FLIGHT), Tally::default());
+        let limit = window(&self.session().0, MAX_IN_FLIGHT);
+        let mut tally = Tally::default();
         let run_now = |index: usize| self.run_now(&tasks[index]);
         let mut outcomes = stream::iter(0..tasks.len()).map(run_now).buffer_unordered(limit);
         while let Some(outcome) = outcomes.next().await {

@@ -29,7 +29,9 @@ impl TaskQueue {
         place.wait().await;
         let own = tasks.iter().map(|(_, options)| &options.receipt);
         let names: Vec<_> = own.chain(foreign).map(String::as_str).collect();
-        let (mut client, mut backoff, mut has_written) = (client.clone(), Backoff::new(), false);
+        let mut client = client.clone();
+        let mut backoff = Backoff::new();
+        let mut has_written = false;
         // A receipt that appears later may be the result of this call's own lost request.
         let mut existed: Option<Vec<bool>> = None;
         loop {

@@ -124,7 +124,8 @@ impl TaskQueue {
 
 /// Waits until the worker advertises no capacity and holds no tasks, or is not registered.
 async fn worker_drained(client: &Client, layout: &Layout, worker: &str) -> Result<(), Error> {
-    let (registration, parent) = (layout.worker(worker), layout.assignments(worker));
+    let registration = layout.worker(worker);
+    let parent = layout.assignments(worker);
     loop {
         let watched = retry_on_disconnect(client, || client.get_watch(&registration)).await;
         let Some((data, _, mut changed)) = none_if_missing(watched)? else { return Ok(()) };
@@ -176,7 +177,8 @@ async fn watch_unfinished_task(
     loop {
         none_if_missing(client.sync(layout.root()).await)?;
         let mut listing = Listing::descending(layout.tasks(), 64);
-        let (waiting, before) = (listing.next(client).await?.unwrap_or_default(), *listing.stat());
+        let waiting = listing.next(client).await?.unwrap_or_default();
+        let before = *listing.stat();
         if before.czxid == 0 {
             return Ok(None);
         }

@@ -112,7 +112,8 @@ impl TaskQueue {
     /// returned. The outcome is `MaybeApplied` if some tasks were deleted.
     pub async fn purge(&self, options: &PurgeOptions) -> Result<u64, Error> {
         let Inner { client, layout, discards, .. } = &*self.inner();
-        let (batcher, count) = (Batcher::start(client), AtomicU64::new(0));
+        let batcher = Batcher::start(client);
+        let count = AtomicU64::new(0);
         let reader = StateReader::new(client, layout);
         let purge = Purge { client, layout, discards, options, reader, batcher, count };
         let outcome = purge.run().await;
@@ -223,8 +224,10 @@ impl Purge<'_> {
 
     /// Returns the places of the selected states, in the order in which tasks pass them.
     async fn places(&self) -> Result<Vec<Place>, Error> {
-        let (client, layout) = (self.client, self.layout);
-        let (synced, workers) = (client.sync(layout.root()), client.get_children(&layout.assign()));
+        let client = self.client;
+        let layout = self.layout;
+        let synced = client.sync(layout.root());
+        let workers = client.get_children(&layout.assign());
         none_if_missing(synced.await)?;
         let Some((workers, _)) = none_if_missing(workers.await)? else {
             return Err(Error::new(NoNode, "no task queue has this root").with_path(layout.root()));
@@ -239,7 +242,8 @@ impl Purge<'_> {
 
     /// Deletes and counts a listed task, unless it is not selected or has moved.
     async fn delete(&self, place: &Place, task: TaskId) -> Result<(), Error> {
-        let (mut backoff, mut is_reply_lost) = (Backoff::new(), false);
+        let mut backoff = Backoff::new();
+        let mut is_reply_lost = false;
         let mut marks = place.0 == TaskState::Assigned;
         loop {
             let Some((ops, key)) =
@@ -281,7 +285,8 @@ impl Purge<'_> {
         task: &TaskId,
         marks: bool,
     ) -> Result<Option<Deletion>, Error> {
-        let (client, layout) = (self.client, self.layout);
+        let client = self.client;
+        let layout = self.layout;
         let path = FoundTask::path_of(layout, task, place.0, &place.1);
         let Some((data, stat)) = none_if_missing(bulk::get(client, &path).await)? else {
             return Ok(None);

@@ -153,7 +153,8 @@ impl RowBatch<'_> {
         self.decode(client, rows);
         let mut receipts = self.drop_stored().await?;
         self.drop_without_inputs().await?;
-        let (mut max_tasks, mut conflicts) = (usize::MAX, 0);
+        let mut max_tasks = usize::MAX;
+        let mut conflicts = 0;
         loop {
             let tasks = self.next_tasks(count_waiting(client, layout).await?, max_tasks);
             if tasks.is_empty() {
@@ -191,7 +192,8 @@ impl RowBatch<'_> {
     }
 
     fn decode(&mut self, client: &Client, rows: &[Row]) {
-        let (now_ms, max_bytes) = (now(client), max_payload(client));
+        let now_ms = now(client);
+        let max_bytes = max_payload(client);
         for (index, row) in rows.iter().enumerate() {
             match RowId::parse(&row.id).and_then(|id| Ok((id, row.decode(now_ms, max_bytes)?))) {
                 Ok((id, job)) => {
@@ -282,7 +284,8 @@ impl RowBatch<'_> {
 
     async fn submit(&self, tasks: &[Vec<usize>], mut receipts: RowReceipts) -> Result<(), Error> {
         let Inner { client, layout, sequencer, .. } = self.queue;
-        let (mut records, mut policies) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut policies = Vec::new();
         for rows in tasks {
             let RowJob { head, payload, policy } = &self.pending[rows[0]].job;
             records.push((head.clone(), payload.clone()));

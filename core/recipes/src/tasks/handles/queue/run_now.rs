@@ -27,7 +27,8 @@ impl TaskQueue {
     pub async fn run_now(&self, task: &TaskId) -> Result<bool, Error> {
         let Inner { client, layout, .. } = &*self.inner();
         ensure_server_time(client, layout).await;
-        let (mut backoff, mut may_have_written) = (Backoff::new(), false);
+        let mut backoff = Backoff::new();
+        let mut may_have_written = false;
         loop {
             let write = match delay_ending_op(client, layout, task).await {
                 Ok(Some(write)) => write,
@@ -57,7 +58,8 @@ async fn delay_ending_op(
 ) -> Result<Option<MultiOp>, Error> {
     let path = layout.task(task);
     // The task may have been submitted, or may have failed, through another server.
-    let (synced, read) = (client.sync(layout.root()), bulk::get(client, &path));
+    let synced = client.sync(layout.root());
+    let read = bulk::get(client, &path);
     none_if_missing(synced.await)?;
     let Some((data, stat)) = none_if_missing(read.await)? else { return Ok(None) };
     let Ok((mut head, payload)) = decode::<TaskHead>(&data) else { return Ok(None) };

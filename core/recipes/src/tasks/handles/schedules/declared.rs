@@ -137,7 +137,9 @@ impl Schedules {
             Err(error) if error.is(QuotaExceeded) => {}
             outcome => return outcome,
         }
-        let (schedules, name, wanted) = (self.clone(), name.to_owned(), wanted.clone());
+        let schedules = self.clone();
+        let name = name.to_owned();
+        let wanted = wanted.clone();
         tokio::spawn(async move {
             let store = || schedules.store(&name, &wanted);
             if let Err(error) = retry_until_room("store a declared schedule", store).await {

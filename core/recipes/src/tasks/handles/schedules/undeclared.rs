@@ -35,7 +35,8 @@ pub struct ScheduleInfo {
 
 impl ScheduleInfo {
     pub(crate) fn new(name: String, record: ScheduleRecord, now_ms: i64) -> ScheduleInfo {
-        let (overlap, is_declared) = (record.overlap(), record.is_declared());
+        let overlap = record.overlap();
+        let is_declared = record.is_declared();
         let status = record.status(name, now_ms);
         ScheduleInfo {
             name: status.name,

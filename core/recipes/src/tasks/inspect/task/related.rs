@@ -94,14 +94,18 @@ impl Inspector<'_> {
             .into_iter()
             .chain(workers.map(|(it, _)| (TaskState::Assigned, layout.assignments(&it), it)))
             .chain([(TaskState::Dead, layout.dead(), String::new())]);
-        let (mut found, mut has_more, wanted) = (Vec::new(), false, CompactId::of(task));
+        let mut found = Vec::new();
+        let mut has_more = false;
+        let wanted = CompactId::of(task);
         for (state, parent, worker) in parents {
-            let (mut after, mut examined) = (None::<String>, 0);
+            let mut after = None::<String>;
+            let mut examined = 0;
             while examined < MAX_EXAMINED {
                 let batch = self.tree.children(&parent, after.as_deref(), true, BATCH);
                 let batch = batch.unwrap_or_default();
                 let Some((last, _)) = batch.last() else { break };
-                (after, examined) = (Some(last.clone()), examined + batch.len());
+                after = Some(last.clone());
+                examined = examined + batch.len();
                 for (name, znode) in batch {
                     let znode = znode.filter(|znode| Links::may_be_in(&znode.data));
                     let Some((znode, id)) = znode.zip(TaskId::parse(&name)) else { continue };
@@ -124,12 +128,13 @@ impl FoundTask {
     /// Returns the payload with a description in place of each `null` that stands for an input,
     /// and its size.
     pub(in crate::tasks::inspect) fn shown_payload(&self) -> Option<(Bytes, usize)> {
-        let (payload, placeholders) =
-            (&self.payload.as_ref()?.0, self.head.options.links.placeholders());
+        let payload = &self.payload.as_ref()?.0;
+        let placeholders = self.head.options.links.placeholders();
         if placeholders.is_empty() {
             return self.payload.clone();
         }
-        let (mut shown, mut copied) = (Vec::new(), 0);
+        let mut shown = Vec::new();
+        let mut copied = 0;
         for (at, input) in placeholders {
             let Some(before) = payload.get(copied..*at) else { break };
             shown.extend_from_slice(before);

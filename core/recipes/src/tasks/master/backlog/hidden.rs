@@ -45,7 +45,8 @@ pub(crate) enum Finding {
 impl HiddenTasks {
     /// Reads the `cversion`. The caller must then discard its queued events and list the tasks.
     pub(crate) async fn start(client: &Client, layout: &Layout) -> Result<HiddenTasks, Error> {
-        let (client, parent) = (client.clone(), layout.tasks());
+        let client = client.clone();
+        let parent = layout.tasks();
         let expected = client.exists(&parent).await?.unwrap_or_default().cversion;
         let request = read_stat(&client, &parent);
         Ok(HiddenTasks { client, parent, expected, recent: VecDeque::new(), request })
@@ -106,7 +107,8 @@ impl HiddenTasks {
 }
 
 fn read_stat(client: &Client, parent: &str) -> BoxFuture<'static, Finding> {
-    let (client, parent) = (client.clone(), parent.to_owned());
+    let client = client.clone();
+    let parent = parent.to_owned();
     Box::pin(async move {
         sleep(INTERVAL).await;
         let stat = client.exists(&parent).await;

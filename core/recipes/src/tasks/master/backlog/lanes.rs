@@ -227,7 +227,8 @@ impl Lanes {
             _ => is_runnable(id, added.iter().copied()),
         };
         self.served.extend(self.unserved.extract_if(.., enters));
-        (self.by_group, self.isolated) = (vec![BTreeSet::new(); abilities.len()], BTreeSet::new());
+        self.by_group = vec![BTreeSet::new(); abilities.len()];
+        self.isolated = BTreeSet::new();
         for index in self.find_served(|_| true) {
             self[index].groups = groups_of(&self[index].id, abilities);
             self.update_groups(index);

@@ -41,7 +41,8 @@ impl Backlog {
     /// Returns the page to read next, and marks it as in flight.
     pub(crate) fn next_page(&mut self) -> Option<PageRequest> {
         let listed = self.listed.as_mut().filter(|it| !it.lacks_pages && !it.is_page_in_flight)?;
-        let (first, last) = (listed.tasks.first_key()?.expand(), listed.tasks.last()?.0.expand());
+        let first = listed.tasks.first_key()?.expand();
+        let last = listed.tasks.last()?.0.expand();
         listed.is_page_in_flight = true;
         let is_filling = listed.cached_before.replace(self.bytes).is_none_or(|it| it < self.bytes);
         let wants_payloads = is_filling && self.bytes < self.budget;

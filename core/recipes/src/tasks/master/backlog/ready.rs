@@ -89,7 +89,9 @@ pub(crate) fn decode_ready(
     // Measure the wait from the task's submission. This way, the waiting time is not reset when a
     // worker returns the task to the queue.
     let waited = span(now.saturating_sub(head.history.submitted.max(due_ms)));
-    let (task, head, version) = (task.clone(), Box::new(head), stat.version);
+    let task = task.clone();
+    let head = Box::new(head);
+    let version = stat.version;
     Ok(Ready {
         task,
         generation,

@@ -32,10 +32,12 @@ impl UnknownFunctions {
         if self.next_check.is_some_and(|at| now < at) {
             return Vec::new();
         }
-        let (lanes, abilities) = (&backlog.lanes.unserved, &backlog.lanes.abilities);
+        let lanes = &backlog.lanes.unserved;
+        let abilities = &backlog.lanes.abilities;
         // A queue without workers is not a sign of a wrong name.
         if lanes.is_empty() || abilities.is_empty() {
-            (self.missing, self.next_check) = (BTreeSet::new(), None);
+            self.missing = BTreeSet::new();
+            self.next_check = None;
             return Vec::new();
         }
         let is_missing = |name: &&str| {
@@ -62,7 +64,8 @@ mod tests {
 
     #[test]
     fn function_is_reported_once_if_it_stays_unknown() {
-        let (mut backlog, mut unknown) = (Backlog::new(16, 1_024, 0), UnknownFunctions::default());
+        let mut backlog = Backlog::new(16, 1_024, 0);
+        let mut unknown = UnknownFunctions::default();
         for needs in [&["typo()"][..], &["late()"], &["add()", "gpu"]] {
             let needs = needs.iter().map(|need| (*need).to_owned()).collect::<Vec<_>>().into();
             backlog.lanes.entry(&Arc::new(LaneKey {

@@ -81,7 +81,8 @@ impl Window {
     }
 
     fn add_starts(&mut self, count: u32, now: Instant) {
-        let (expiry, span) = (now + self.period(), self.period() / GROUPS_PER_PERIOD);
+        let expiry = now + self.period();
+        let span = self.period() / GROUPS_PER_PERIOD;
         let span = if self.groups.len() < EXACT_GROUPS { Duration::ZERO } else { span };
         match self.groups.back_mut().filter(|group| expiry <= group.first + span) {
             Some(group) => (group.last, group.count) = (expiry, group.count.saturating_add(count)),
@@ -103,14 +104,18 @@ impl Window {
             (_, true) => WriteKind::Set,
             (_, false) => WriteKind::Create,
         };
-        (self.is_stored, self.store_at) = (kind != WriteKind::Delete, None);
-        (self.reserved, self.written_with) = (0, None);
+        self.is_stored = kind != WriteKind::Delete;
+        self.store_at = None;
+        self.reserved = 0;
+        self.written_with = None;
         let remaining_ms = |group: &StartGroup| {
             let nanos = group.last.duration_since(now).as_nanos();
             u64::try_from(nanos.div_ceil(1_000_000)).unwrap_or(u64::MAX)
         };
         let starts = self.groups.iter().map(|group| (remaining_ms(group), group.count)).collect();
-        let (key, period_ms, offers) = (key.to_owned(), self.period_ms, self.offers);
+        let key = key.to_owned();
+        let period_ms = self.period_ms;
+        let offers = self.offers;
         WindowWrite { kind, record: WindowRecord { key, period_ms, starts, offers } }
     }
 }
@@ -205,7 +210,8 @@ impl Windows {
     pub(super) fn on_offer_stored(&mut self, limit: &KeyLimit, generation: u64) {
         let windows = self.by_key.get_mut(&limit.key).into_iter().flatten();
         for window in windows.filter(|window| window.written_with == Some(generation)) {
-            (window.written_with, window.is_stored) = (None, true);
+            window.written_with = None;
+            window.is_stored = true;
         }
     }
 
@@ -258,7 +264,8 @@ impl Windows {
     /// If this master already knew the window before it reconnected, the times in `before` are
     /// used, because they do not depend on the servers' clock.
     pub(super) fn restore(&mut self, record: &WindowRecord, before: &Windows, now: Instant) {
-        let (known, epoch) = (before.get(&record.key, record.period_ms), self.epoch);
+        let known = before.get(&record.key, record.period_ms);
+        let epoch = self.epoch;
         let group = |&(remaining_ms, count): &(u64, u32)| {
             let expiry = now + Duration::from_millis(remaining_ms).min(record.period());
             (count > 0).then_some(StartGroup { first: expiry, last: expiry, count })
@@ -284,9 +291,11 @@ impl Windows {
     /// Forgets the starts that have left their window, and adds their keys to `changed`. Returns
     /// the writes that are due.
     pub(super) fn tick(&mut self, now: Instant, changed: &mut Vec<String>) -> Vec<WindowWrite> {
-        let (mut writes, epoch) = (Vec::new(), self.epoch);
+        let mut writes = Vec::new();
+        let epoch = self.epoch;
         while let Some((_, key, period_ms)) = self.timers.first().filter(|(at, ..)| *at <= now) {
-            let (key, period_ms) = (key.clone(), *period_ms);
+            let key = key.clone();
+            let period_ms = *period_ms;
             self.update(&key, period_ms, |window| {
                 while window.groups.pop_front_if(|group| group.last <= now).is_some() {}
                 if window.store_at.take_if(|at| *at <= now).is_some() {

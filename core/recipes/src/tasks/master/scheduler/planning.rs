@@ -209,7 +209,8 @@ impl Scheduler {
         ready.head.options.exclusive |= function_limit.is_some_and(|it| it.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary && supports(|head| head.records_starts);
-        let (turn, generation) = (ready.head.scheduling.next_turn(), ready.generation);
+        let turn = ready.head.scheduling.next_turn();
+        let generation = ready.generation;
         let terms = AssignmentTerms { turn, generation, ..AssignmentTerms::from(&*ready.head) };
         if terms.is_offer {
             state.downloads.insert(&ready.task, ready.payload.len());

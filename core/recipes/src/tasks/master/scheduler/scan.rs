@@ -127,7 +127,8 @@ impl Scheduler {
             let is_newer = |registered| found.as_ref().is_none_or(|found| registered < found.czxid);
             if registered.is_some_and(is_newer) {
                 if !before.is_owner(&worker, &task) {
-                    let (task, worker) = (task.clone(), worker.clone());
+                    let task = task.clone();
+                    let worker = worker.clone();
                     out.push(Action::Emit(MasterEvent::Assigned { task, worker }));
                 }
                 if let Some(found) = found {

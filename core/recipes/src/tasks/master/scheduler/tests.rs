@@ -213,7 +213,8 @@ fn assignment_parent_is_deleted_after_last_orphan() {
         ],
         ..Scan::default()
     };
-    let (now, mut out) = (Instant::now(), Vec::new());
+    let now = Instant::now();
+    let mut out = Vec::new();
     let mut scheduler = Scheduler::from_scan(scan, &Scheduler::new(now), now, &mut out);
     assert!(out.contains(&delete(&["c", "d"])), "{out:?}");
     out.clear();
@@ -381,12 +382,14 @@ fn task_expires_at_its_start_deadline() {
 #[test]
 fn new_master_assigns_no_task_that_has_missed_its_start_deadline() {
     let workers = [("a".to_owned(), (1, head(9)))].into();
-    let (scan, now) = (Scan { backlog: listed(1..=3), workers, ..Scan::default() }, Instant::now());
+    let scan = Scan { backlog: listed(1..=3), workers, ..Scan::default() };
+    let now = Instant::now();
     let mut scheduler = Scheduler::from_scan(scan, &Scheduler::new(now), now, &mut Vec::new());
     scheduler.fetch_all(|ready| {
         let number = ready.task.sequence();
         ready.head.options.limits.start = if number == 3 { 60_000 } else { 2_000 };
-        (ready.age, ready.waited) = (Duration::from_secs(30), Duration::from_secs(30));
+        ready.age = Duration::from_secs(30);
+        ready.waited = Duration::from_secs(30);
         // A task that a worker has given back is delayed for a moment whenever it is read.
         ready.due_in = Duration::from_millis(if number == 2 { 100 } else { 0 });
     });
@@ -611,7 +614,8 @@ fn large_tasks_keep_their_order_after_cache_eviction() {
 #[test]
 fn large_tasks_are_read_at_most_twice() {
     let large = Bytes::from(vec![0; 1_000_000]);
-    let (now, count) = (Instant::now(), 200);
+    let now = Instant::now();
+    let count = 200;
     let mut backlog = Backlog::new(FETCH_WINDOW, READY_BYTES, 0);
     backlog.serve(&[Vec::new()].into(), &BTreeSet::new());
     (1..=count).for_each(|n| backlog.insert(task(n), None));

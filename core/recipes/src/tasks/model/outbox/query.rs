@@ -116,7 +116,8 @@ impl OutboxStats {
     /// Returns the database's error.
     pub fn parse(answer: &str) -> Result<OutboxStats, String> {
         let mut row = parse_answer(answer)?.pop().ok_or("the database returned no count")?;
-        let (all, failed) = (row.number().unwrap_or(0), row.number().unwrap_or(0));
+        let all = row.number().unwrap_or(0);
+        let failed = row.number().unwrap_or(0);
         Ok(OutboxStats { rows: all.saturating_sub(failed), failed, oldest_age_ms: row.number() })
     }
 }

@@ -176,11 +176,13 @@ impl OutboxTable {
         max_payload: usize,
     ) -> Result<Statement, Error> {
         let row = Row::new(id, job, max_payload)?;
-        let (size, key) = (row.size(), job.1.key.as_ref().map(|key| key_hash(&self.root, key)));
+        let size = row.size();
+        let key = job.1.key.as_ref().map(|key| key_hash(&self.root, key));
         let mut binder = Binder::new(self);
         let texts = binder.list([row.id, self.root.clone(), row.task, row.payload, row.options]);
         let numbers = binder.list([key, Some(row.max_waiting.into()), Some(size)]);
-        let (table, now) = (self.escape(&self.name), self.dialect.now_ms());
+        let table = self.escape(&self.name);
+        let now = self.dialect.now_ms();
         Ok(binder.finish(format!(
             "INSERT INTO {table} (id, queue, task, payload, options, key_hash, max_waiting, size, \
              created_ms) VALUES ({texts}, {numbers}, {now})"
@@ -189,7 +191,8 @@ impl OutboxTable {
 
     /// Returns the statement for `query`.
     pub fn statement(&self, query: &Query) -> Statement {
-        let (table, now) = (self.escape(&self.name), self.dialect.now_ms());
+        let table = self.escape(&self.name);
+        let now = self.dialect.now_ms();
         let mut binder = Binder::new(self);
         let sql = match query {
             // No row must wait. Unlike the general form, this one is linear under any plan.
@@ -212,7 +215,8 @@ impl OutboxTable {
                 format!("{} LIMIT {limit}", listing(&table, &rows, &earlier_waits))
             }
             Query::ListFirst(ids) => {
-                let (queue, ids) = (binder.bind(&*self.root), binder.ids(ids));
+                let queue = binder.bind(&*self.root);
+                let ids = binder.ids(ids);
                 listing(&table, &format!("r.queue = {queue} AND r.id IN ({ids})"), "1 = 1")
             }
             Query::Read(ids) => format!(
@@ -237,7 +241,8 @@ impl OutboxTable {
             }
             Query::Delete(ids) => format!("DELETE FROM {table} WHERE id IN ({})", binder.ids(ids)),
             Query::Fail { id, error } => {
-                let (error, id) = (binder.bind(error.replace('\0', "\\0")), binder.bind(&**id));
+                let error = binder.bind(error.replace('\0', "\\0"));
+                let id = binder.bind(&**id);
                 format!("UPDATE {table} SET error = {error} WHERE id = {id}")
             }
             Query::Count => format!(
@@ -315,7 +320,8 @@ impl OutboxTable {
     }
 
     fn count_marks(&self, binder: &mut Binder) -> String {
-        let ((schema, table), view) = (&self.parts, self.view_name());
+        let (schema, table) = &self.parts;
+        let view = self.view_name();
         let (views, copies) = match self.dialect {
             Dialect::Postgresql => {
                 let mut text = |value: &str| format!("CAST({} AS TEXT)", binder.bind(value));
@@ -339,7 +345,8 @@ impl OutboxTable {
                 (format!("COUNT(*) FROM {catalog} WHERE name = {}", binder.bind(view)), None)
             }
             Dialect::Mysql => {
-                let (schema, view) = (binder.bind(schema.clone()), binder.bind(view));
+                let schema = binder.bind(schema.clone());
+                let view = binder.bind(view);
                 let tables = "COUNT(*) FROM information_schema.tables";
                 let condition = format!("table_schema = COALESCE({schema}, DATABASE())");
                 (format!("{tables} WHERE {condition} AND table_name = {view}"), None)

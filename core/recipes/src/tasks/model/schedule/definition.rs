@@ -110,7 +110,8 @@ impl ScheduleDefinition {
 impl From<(String, Schedule)> for ScheduleDefinition {
     fn from((name, schedule): (String, Schedule)) -> ScheduleDefinition {
         let Schedule { timing, missed, payload, options } = schedule;
-        let (overlap, options) = (Overlap::Allow, options.into());
+        let overlap = Overlap::Allow;
+        let options = options.into();
         ScheduleDefinition { name, timing, missed, overlap, payload, options, former_names: vec![] }
     }
 }
@@ -153,7 +154,8 @@ impl TryFrom<DefinitionJson> for ScheduleDefinition {
 
     fn try_from(json: DefinitionJson) -> Result<ScheduleDefinition, String> {
         let invalid = |reason: &str| format!("schedule {:?}: {reason}", json.name);
-        let (cron, zone) = (json.cron.unwrap_or_default(), json.zone.unwrap_or_default());
+        let cron = json.cron.unwrap_or_default();
+        let zone = json.zone.unwrap_or_default();
         let timing = Timing::from_arguments(cron, zone, json.every_ms.unwrap_or(0))
             .map_err(|error| invalid(error.message()))?;
         let mut options = json.options.unwrap_or_default();
@@ -203,7 +205,8 @@ impl Schedule {
     }
 
     fn new(timing: Timing, payload: impl Into<Bytes>) -> Schedule {
-        let (missed, options) = (MissedTimes::default(), SubmitOptions::default());
+        let missed = MissedTimes::default();
+        let options = SubmitOptions::default();
         Schedule { timing, missed, payload: payload.into(), options }
     }
 }

@@ -163,7 +163,8 @@ fn parse(cron: &str) -> Result<Cron, Error> {
         Err(error) => error,
     };
     if fields.len() != FIELDS.len() && !cron.starts_with('@') {
-        let (count, names) = (fields.len(), FIELDS.join(", "));
+        let count = fields.len();
+        let names = FIELDS.join(", ");
         return Err(invalid_argument(format!(
             "cron {cron:?} has {count} fields, but needs 5: {names}"
         )));

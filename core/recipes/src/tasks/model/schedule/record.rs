@@ -91,7 +91,10 @@ impl ScheduleRecord {
         timing.check(now_ms)?;
         let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();
         let task = TaskHead { id, ..options.head(&payload, now_ms, MAX_SCHEDULED_PAYLOAD)? };
-        let (since, last, offset, unknown) = (0, 0, None, UnknownFields::new());
+        let since = 0;
+        let last = 0;
+        let offset = None;
+        let unknown = UnknownFields::new();
         let head = ScheduleHead {
             timing,
             missed,
@@ -178,7 +181,9 @@ impl ScheduleRecord {
 
     /// Forgets the due times after `time`, so that the schedule continues from there.
     pub(crate) fn restart(&mut self, time: i64) {
-        (self.head.since, self.head.last, self.head.offset) = (time, 0, None);
+        self.head.since = time;
+        self.head.last = 0;
+        self.head.offset = None;
     }
 
     /// Returns this record as a replacement for `before`.
@@ -206,8 +211,8 @@ impl ScheduleRecord {
         let next_ms =
             self.plan(now_ms).ok().and_then(|plan| plan.due.first().copied().or(plan.next));
         let ScheduleHead { timing, missed, task, last, paused, .. } = self.head;
-        let (payload, options) =
-            (self.payload, TaskOptions::from_head(&task).into_submit_options());
+        let payload = self.payload;
+        let options = TaskOptions::from_head(&task).into_submit_options();
         ScheduleStatus {
             name,
             schedule: Schedule { timing, missed, payload, options },
@@ -279,7 +284,8 @@ mod tests {
     fn replacement_restarts_due_times_only_if_timing_changes() {
         let before =
             r#"{"every_ms":5000,"task":{"attempt":1},"since":1000,"last":6000,"paused":true}"#;
-        let (before, same) = (read(before, 0), r#"{"every_ms":5000,"task":{"attempt":1}}"#);
+        let before = read(before, 0);
+        let same = r#"{"every_ms":5000,"task":{"attempt":1}}"#;
         let payload = Bytes::from_static(b"other");
         let other = ScheduleRecord { payload, ..read(same, 9_000) };
         let head = other.replacing(&before).head;

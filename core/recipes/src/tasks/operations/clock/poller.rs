@@ -47,7 +47,9 @@ impl ClockPoller {
     fn start(client: &Client, layout: &Layout, is_claimant: bool) -> ClockPoller {
         let (sender, latest) = watch::channel(None);
         let readings = ClockReadings { demand: Arc::default(), latest };
-        let (client, layout, demand) = (client.clone(), layout.clone(), readings.demand.clone());
+        let client = client.clone();
+        let layout = layout.clone();
+        let demand = readings.demand.clone();
         tokio::spawn(async move {
             let poll = async {
                 let mut interval = INTERVAL;
@@ -59,7 +61,8 @@ impl ClockPoller {
                     }
                     let requested = Instant::now();
                     if refresh_server_time(&client, &layout).await {
-                        let (received, server_ms) = (Instant::now(), now(&client));
+                        let received = Instant::now();
+                        let server_ms = now(&client);
                         let reading = ClockReading { requested, received, server_ms, interval };
                         sender.send_replace(Some(reading));
                     } else {

@@ -105,7 +105,8 @@ impl RetentionSweep {
     ) -> Result<(), Error> {
         let mut unread = records.iter_mut().filter(|it| it.head.is_none() && wanted(it));
         loop {
-            let (mut reads, mut bytes) = (Vec::new(), 0);
+            let mut reads = Vec::new();
+            let mut bytes = 0;
             while reads.len() < batch_window(&self.client)
                 && bytes < MAX_BYTES_IN_FLIGHT
                 && let Some(record) = unread.next()
@@ -173,7 +174,9 @@ impl RetentionSweep {
         self.read_heads(&mut records, kind, |_| needs_heads).await?;
         for records in records.chunks(batch_window(&self.client)) {
             let deletions = join_all(records.iter().map(|it| self.deletion(it, kind))).await;
-            let (mut ops, mut bytes, mut tasks) = (Vec::new(), 0, Vec::new());
+            let mut ops = Vec::new();
+            let mut bytes = 0;
+            let mut tasks = Vec::new();
             for (record, deletion) in records.iter().zip(deletions) {
                 let Ok((deletion, key)) = deletion else {
                     self.delete_each(&[record.task], kind, false, deleted).await?;
@@ -223,7 +226,8 @@ impl RetentionSweep {
     }
 
     async fn delete_key(&self, record: &Record, kind: RecordKind) -> Result<(), Error> {
-        let (task, mut backoff) = (record.task.expand(), Backoff::new());
+        let task = record.task.expand();
+        let mut backoff = Backoff::new();
         while let Some(head) = &record.head
             && let (key_ops, key @ Some(_)) = self.key_release(&task, head).await?
         {

@@ -95,7 +95,8 @@ impl Causes {
     /// Returns the tasks to revive first. Their dependents follow.
     pub(crate) fn origins(&self) -> BTreeMap<CompactId, Origin> {
         let hopeless = self.hopeless();
-        let (mut origins, mut visited) = (BTreeMap::new(), BTreeSet::new());
+        let mut origins = BTreeMap::new();
+        let mut visited = BTreeSet::new();
         let mut todo: Vec<_> = self.named.iter().copied().collect();
         while let Some(task) = todo.pop() {
             let Some(letter) = self.letters.get(&task) else { continue };

@@ -53,7 +53,8 @@ impl<'a> Exclusion<'a> {
     ) -> Result<Vec<Result<Claim, String>>, Error> {
         let paths: Vec<_> = letters.iter().map(|letter| self.exclusive_path(letter)).collect();
         // Only the first task with each key or schedule can get it.
-        let (mut seen, mut contests) = (HashSet::new(), Vec::with_capacity(letters.len()));
+        let mut seen = HashSet::new();
+        let mut contests = Vec::with_capacity(letters.len());
         for (letter, path) in letters.iter().zip(&paths) {
             let is_first =
                 path.as_ref().is_some_and(|it| !self.holders.contains_key(it) && seen.insert(it));
@@ -97,7 +98,9 @@ impl<'a> Exclusion<'a> {
     }
 
     async fn contest_key(&self, letter: &DeadTask, name: &str) -> Result<Contest, Error> {
-        let (client, layout, id) = (self.client, self.layout, &letter.head.id);
+        let client = self.client;
+        let layout = self.layout;
+        let id = &letter.head.id;
         loop {
             let Some((key, holder)) = Key::read_with_task(client, layout, name).await? else {
                 let creator = layout.creator(client).await?;
@@ -125,7 +128,8 @@ impl<'a> Exclusion<'a> {
     }
 
     async fn contest_schedule(&self, letter: &DeadTask) -> Result<Contest, Error> {
-        let (client, layout) = (self.client, self.layout);
+        let client = self.client;
+        let layout = self.layout;
         let Some((name, mut record, version)) = exclusive_schedule(client, layout, letter).await?
         else {
             return Ok(Ok(Claim::default()));

@@ -24,7 +24,8 @@ pub(super) async fn retry_stopping(
     task: &TaskId,
 ) -> Result<RetryOutcome, Error> {
     // The cancellation that a write may have changed although its reply was lost.
-    let (mut backoff, mut doubted) = (Backoff::new(), None);
+    let mut backoff = Backoff::new();
+    let mut doubted = None;
     loop {
         match attempt(client, layout, task, &mut doubted).await {
             Ok(outcome) => return Ok(outcome),

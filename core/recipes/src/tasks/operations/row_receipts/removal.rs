@@ -59,7 +59,9 @@ impl<'a> Removal<'a> {
     }
 
     async fn flush(&mut self) -> Result<(), Error> {
-        let (client, layout, receipts) = (self.client, self.layout, take(&mut self.receipts));
+        let client = self.client;
+        let layout = self.layout;
+        let receipts = take(&mut self.receipts);
         if let Some(newest_ms) = receipts.iter().map(|(_, stat)| stat.ctime).max() {
             client.set(&layout.outbox(), "", -1).await?;
             let deletions = receipts.into_iter().map(|(path, _)| MultiOp::delete(path, -1));
@@ -142,7 +144,8 @@ impl Trimmer {
         let mut removed = 0;
         // After the servers' clock has been set back, old receipts can lie in the future.
         let is_old = |receipt: &Stat| now(client).abs_diff(receipt.ctime) >= millis(min_age);
-        let (mut removal, known) = (Removal::new(client, layout), take(&mut self.unknown));
+        let mut removal = Removal::new(client, layout);
+        let known = take(&mut self.unknown);
         let ignores_holds = is_planted(client, Failpoint::TrimHeldReceipts);
         for period in list(client, &layout.row_receipts()).await? {
             for folder in list(client, &period).await? {

@@ -72,7 +72,8 @@ pub(super) fn find_dead_letter(
 pub(super) fn log_dead_letter(layout: &Layout, task: &TaskId, letter: &DeadHead) {
     let DeadHead { attempt, worker, cause, reason, .. } = letter;
     if *cause != Cause::Cancelled {
-        let (root, cause) = (layout.root(), cause.as_str());
+        let root = layout.root();
+        let cause = cause.as_str();
         tracing::warn!(%task, root, cause, attempt, worker, reason, "a task became a dead letter");
     }
 }

@@ -68,14 +68,17 @@ impl HeldTask {
         give_up: impl Future<Output = ()>,
     ) -> Result<(), Error> {
         let _repeating = self.shared.repetition.lock().await;
-        let (mut backoff, mut give_up, mut is_marked) = (Backoff::new(), pin!(give_up), false);
+        let mut backoff = Backoff::new();
+        let mut give_up = pin!(give_up);
+        let mut is_marked = false;
         loop {
             let error = match self.settle_again(client, settlement).await {
                 Err(error) if self.is_worth_repeating(settlement, &error) => error,
                 outcome => return outcome,
             };
             if backoff.attempts() == 0 {
-                let (task, worker) = (&self.task, &self.worker);
+                let task = &self.task;
+                let worker = &self.worker;
                 tracing::warn!(%error, %task, worker, "cannot store an outcome; retrying");
             }
             is_marked = is_marked || self.mark_ended(client).await;
@@ -121,7 +124,10 @@ impl HeldTask {
         }
         let mut head = self.head.clone();
         let Scheduling { progress, offer, ordinary, ended, .. } = &mut head.scheduling;
-        (*progress, *offer, *ordinary, *ended) = (state.progress, false, false, true);
+        *progress = state.progress;
+        *offer = false;
+        *ordinary = false;
+        *ended = true;
         let written = client.set(&self.path(), encode(&head, &self.payload), state.version).await;
         written.map(|stat| state.version = stat.version).is_ok()
     }

@@ -145,7 +145,8 @@ impl HeldTask {
         data: &[u8],
     ) -> Result<(), Error> {
         let mut progress_exists = state.progress;
-        let (mut backoff, mut form) = (Backoff::new(), Form::Whole);
+        let mut backoff = Backoff::new();
+        let mut form = Form::Whole;
         loop {
             let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
             let ops = self.progress_ops(&creator, state, progress_exists, client, (data, form));
@@ -186,7 +187,8 @@ impl HeldTask {
         client: &Client,
         (data, form): (&[u8], Form),
     ) -> Vec<MultiOp> {
-        let (path, version) = (self.path(), state.version);
+        let path = self.path();
+        let version = state.version;
         let claim = if state.progress {
             MultiOp::Check { path, version }
         } else {
@@ -194,7 +196,8 @@ impl HeldTask {
             head.scheduling.progress = true;
             MultiOp::SetData { path, data: Some(encode(&head, &self.payload)), version }
         };
-        let (attempt, worker) = (self.head.attempt, self.worker.clone());
+        let attempt = self.head.attempt;
+        let worker = self.worker.clone();
         let record = match form {
             Form::Heartbeat => Bytes::new(),
             _ => encode(&ProgressHead { attempt, worker, at: now(client) }, data),
@@ -229,7 +232,8 @@ impl HeldTask {
         if head.mark().is_some() {
             return Err(self.claim_lost_error());
         }
-        (state.version, state.progress) = (stat.version, head.scheduling.progress);
+        state.version = stat.version;
+        state.progress = head.scheduling.progress;
         Ok(report.is_some())
     }
 }

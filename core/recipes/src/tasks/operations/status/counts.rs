@@ -62,7 +62,8 @@ impl StateReader {
     ) -> Result<(), Error> {
         let mut listing = Listing::ascending(place.parent(&self.layout), FULL_PAGE);
         let mut reader = Scan::new(&self.client, &self.layout, &[place]).without_payloads();
-        let (batch_len, mut bytes_left) = (window(&self.client, 2 * MAX_IN_FLIGHT), 0);
+        let batch_len = window(&self.client, 2 * MAX_IN_FLIGHT);
+        let mut bytes_left = 0;
         let mut listed = 0;
         while let Some(page) = listing.next_ids(&self.client).await? {
             let stored = (listing.stat().num_children.unsigned_abs() as usize).max(page.len());
@@ -74,7 +75,8 @@ impl StateReader {
                 let sampled = part.iter().skip(sample_offset(listed, part.len(), len)).take(len);
                 let sampled: Vec<_> =
                     sampled.map(|id| (id.clone(), (place, String::new()))).collect();
-                let (mut read, mut sample) = (0, BTreeMap::<_, u64>::new());
+                let mut read = 0;
+                let mut sample = BTreeMap::<_, u64>::new();
                 bytes_left += share(max_bytes);
                 for batch in sampled.chunks(batch_len) {
                     for (found, standing) in self.classify(reader.read_tasks(batch).await?).await? {
@@ -115,7 +117,9 @@ impl StateCounts {
     /// Adds the counts of a sample, scaled to `total` if that is given.
     fn add(&mut self, sample: BTreeMap<JobState, u64>, total: Option<u64>) {
         self.is_estimate |= total.is_some();
-        let (sampled, mut cumulative, mut assigned) = (sample.values().sum::<u64>(), 0, 0);
+        let sampled = sample.values().sum::<u64>();
+        let mut cumulative = 0;
+        let mut assigned = 0;
         for (state, count) in sample {
             // Scaling the running sum keeps the total exact.
             cumulative += count;

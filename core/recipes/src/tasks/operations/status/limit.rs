@@ -25,7 +25,8 @@ pub(super) async fn read_usage(
     counted: &CountedLimit,
     workers: &[RegisteredWorker],
 ) -> Result<LimitUsage, Error> {
-    let (limit, mut usage) = (&counted.limit, LimitUsage::default());
+    let limit = &counted.limit;
+    let mut usage = LimitUsage::default();
     let counts = |key: &String| counted.keys().any(|it| it == key);
     if limit.max_starts > 0
         && let Some((data, stat)) =
@@ -76,7 +77,8 @@ async fn list_assignments(
     let parents: Vec<_> =
         workers.iter().take(MAX_WORKERS_READ).map(|worker| layout.assignments(worker)).collect();
     let listings = bulk::list_each(client, &parents).await?;
-    let (mut lists, mut room) = (Vec::new(), MAX_ASSIGNMENTS_READ);
+    let mut lists = Vec::new();
+    let mut room = MAX_ASSIGNMENTS_READ;
     for (worker, listing) in workers.into_iter().zip(listings) {
         let mut names = none_if_unreadable(listing)?.unwrap_or_default();
         names.truncate(room);

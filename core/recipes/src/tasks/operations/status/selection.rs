@@ -48,7 +48,8 @@ impl StateReader {
     /// writes. Fails if the scan is incomplete.
     pub(crate) async fn select(&self, selection: &JobSelection) -> Result<Selected, Error> {
         self.sync().await?;
-        let (mut scan, mut selected) = (self.scan(selection).without_payloads(), Selected::new());
+        let mut scan = self.scan(selection).without_payloads();
+        let mut selected = Selected::new();
         while let Some(page) = scan.next_page().await? {
             if selection.depends_on_time() {
                 ensure_server_time(&self.client, &self.layout).await;

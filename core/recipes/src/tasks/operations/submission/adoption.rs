@@ -11,7 +11,8 @@ use crate::base::bulk::{self, batch_limit};
 impl Submission<'_> {
     /// Sends one request for the first tasks in `adopted`.
     pub(super) async fn write_adopted_receipts(&mut self) -> Result<(), Error> {
-        let (client, layout) = (&self.client.clone(), self.layout);
+        let client = &self.client.clone();
+        let layout = self.layout;
         let (mut turn, _) = self.sequencer.take_turn(client, layout, None).await?;
         // Receipts must not use the room that accepted tasks need, any more than new tasks may.
         let tasks: Vec<_> = self.adopted.iter().map(|index| &self.items[*index]).collect();

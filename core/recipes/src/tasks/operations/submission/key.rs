@@ -303,7 +303,8 @@ pub(crate) fn complete_keys(client: &Client, keys: Vec<(GuardedKey, String, Task
         return;
     }
     let ops = keys.iter().flat_map(|(key, id, task)| key.transfer_ops(id, task));
-    let (reply, client) = (client.multi(ops.collect()), client.clone());
+    let reply = client.multi(ops.collect());
+    let client = client.clone();
     tokio::spawn(async move {
         if reply.await.is_ok() {
             return keys.into_iter().for_each(|(key, ..)| key.applied());

@@ -151,7 +151,8 @@ impl Marker {
         known: &mut Findings,
     ) -> Result<(), Error> {
         let path = self.znode.path();
-        let (synced, stat) = (client.sync(path), client.exists(path));
+        let synced = client.sync(path);
+        let stat = client.exists(path);
         none_if_missing(synced.await)?;
         let Some(stat) = stat.await? else {
             self.retire();

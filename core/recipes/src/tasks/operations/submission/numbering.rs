@@ -77,7 +77,8 @@ impl Numbering {
 
     /// Returns `true` if `task` has the prefix of the next task, and a lower number.
     pub(super) fn has_issued(&self, tasks: &Stat, task: &TaskId) -> bool {
-        let (next, number) = (self.next_number(tasks), task.sequence());
+        let next = self.next_number(tasks);
+        let number = task.sequence();
         let is_well_formed = task.as_str() == format!("t-{number:010}");
         is_well_formed && number < next && number / PREFIX_FACTOR == next / PREFIX_FACTOR
     }

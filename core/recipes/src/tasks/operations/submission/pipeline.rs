@@ -37,8 +37,10 @@ impl Submission<'_> {
         next: fn(&mut Self, &Creator) -> Option<Draft>,
         turn: impl Send,
     ) -> Result<(), Error> {
-        let (mut in_flight, mut turn) = (FuturesOrdered::new(), Some(turn));
-        let (mut outcome, mut has_failed) = (Ok(()), false);
+        let mut in_flight = FuturesOrdered::new();
+        let mut turn = Some(turn);
+        let mut outcome = Ok(());
+        let mut has_failed = false;
         loop {
             // Later tasks must not overtake a task that has to be sent again.
             while !has_failed
@@ -71,8 +73,10 @@ impl Submission<'_> {
     pub(super) fn next_creation(&mut self, creator: &Creator) -> Option<Draft> {
         let path = self.checkpoint.numbering().new_task_path(self.layout);
         let floor = self.sequencer.floor(&self.checkpoint);
-        let (mut contents, mut ops) = (Contents { floor, ..Contents::default() }, Vec::new());
-        let (mut creates, mut bytes) = (Vec::new(), 0);
+        let mut contents = Contents { floor, ..Contents::default() };
+        let mut ops = Vec::new();
+        let mut creates = Vec::new();
+        let mut bytes = 0;
         while creates.len() < self.max_request_len
             && self.admitted > 0
             && let Some(&index) = self.todo.first()
@@ -152,7 +156,8 @@ impl Submission<'_> {
         }
         let is_due_to_marker = request.stamp.as_ref().is_some_and(|it| it.on_failure(&error));
         let has_keys = request.contents.tasks.iter().any(|(_, key)| key.is_some());
-        let (creates, len) = (request.contents.replaced.is_none(), request.contents.tasks.len());
+        let creates = request.contents.replaced.is_none();
+        let len = request.contents.tasks.len();
         self.requeue(request);
         match error.kind() {
             _ if is_due_to_marker => {}

@@ -46,7 +46,8 @@ pub(super) struct Recovery<'a> {
 impl Recovery<'_> {
     /// Returns the fate of each request.
     pub(super) async fn run(&self, lost: &[Request]) -> Result<Vec<Fate>, Error> {
-        let (mut fates, mut unproven) = (Vec::with_capacity(lost.len()), Vec::new());
+        let mut fates = Vec::with_capacity(lost.len());
+        let mut unproven = Vec::new();
         for (at, request) in lost.iter().enumerate() {
             let verdict = match &request.stamp {
                 Some(stamp) => stamp.verdict(self.client).await?,
@@ -94,7 +95,8 @@ impl Recovery<'_> {
         fates: &mut [Fate],
     ) -> Result<(), Error> {
         let &Recovery { client, layout, checkpoint, .. } = self;
-        let (synced, parent) = (client.sync(layout.root()), client.exists(&layout.tasks()));
+        let synced = client.sync(layout.root());
+        let parent = client.exists(&layout.tasks());
         synced.await?;
         let parent = parent.await?.filter(|parent| parent.czxid == checkpoint.tasks.czxid);
         let floor = unproven.iter().map(|(at, _)| lost[*at].contents.floor).min().unwrap_or(0);

@@ -196,7 +196,8 @@ impl Duplicate<'_> {
             }
         };
         let mut head = self.head.clone();
-        (head.scheduling.turn, head.scheduling.delay) = (old.scheduling.turn, delay);
+        head.scheduling.turn = old.scheduling.turn;
+        head.scheduling.delay = delay;
         head.scheduling.follows = old.scheduling.follows;
         head
     }

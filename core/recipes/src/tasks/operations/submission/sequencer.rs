@@ -131,7 +131,8 @@ impl Sequencer {
     /// Returns `true` if the caller should read a new checkpoint. Only one caller is chosen for
     /// each `CHECKPOINT_LIFETIME`.
     pub(super) fn claim_refresh(&self) -> bool {
-        let (now, mut known) = (Instant::now(), self.known());
+        let now = Instant::now();
+        let mut known = self.known();
         let stale = known.as_mut().filter(|known| now >= known.requested_at + CHECKPOINT_LIFETIME);
         stale.map(|known| known.requested_at = now).is_some()
     }

@@ -85,7 +85,8 @@ impl Budget {
     pub(super) async fn enforce(&self, queue: &TaskQueue, max: u64) -> Infallible {
         let mut keeper =
             Keeper { queue, max, trimmer: Trimmer::default(), admission: Admission::default() };
-        let (mut expired_at, mut counted_at) = (None, None);
+        let mut expired_at = None;
+        let mut counted_at = None;
         let is_due = |at: Option<Instant>, interval| at.is_none_or(|at| at.elapsed() > interval);
         let warn = |error| tracing::warn!(%error, "cannot remove outbox receipts; retrying later");
         loop {

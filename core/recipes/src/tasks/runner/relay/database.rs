@@ -57,7 +57,8 @@ impl Database {
     async fn ask(&self, query: &Query) -> String {
         let raised = || self.raised.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = raised().filter(|(_, at)| at.elapsed() < RAISED_PERIOD);
-        let (limit, started_at) = (recent.map_or(TIME_LIMIT, |(limit, _)| limit), Instant::now());
+        let limit = recent.map_or(TIME_LIMIT, |(limit, _)| limit);
+        let started_at = Instant::now();
         let answer = (self.ask)(serde_json::json!(query).to_string(), millis(limit)).await;
         if started_at.elapsed() >= limit {
             *raised() = Some((2 * limit, Instant::now()));

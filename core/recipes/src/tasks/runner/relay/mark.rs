@@ -30,7 +30,8 @@ impl Relay {
     async fn is_marked(&self) -> Result<bool, String> {
         let counted = self.database.run(Query::CountMarks).await?.pop();
         let mut row = counted.ok_or("the database returned no count")?;
-        let (marks, schemas) = (row.number().unwrap_or(0), row.optional_text());
+        let marks = row.number().unwrap_or(0);
+        let schemas = row.optional_text();
         if let Some(schemas) = schemas.filter(|_| marks > 0) {
             tracing::warn!(
                 table = self.table,

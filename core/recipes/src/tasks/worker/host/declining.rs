@@ -75,7 +75,8 @@ async fn find_untried_worker(
     task: &HeldTask,
 ) -> Result<Option<BTreeMap<String, i64>>, Error> {
     let parent = task.layout.workers();
-    let (synced, listed) = (client.sync(&parent), client.get_children(&parent));
+    let synced = client.sync(&parent);
+    let listed = client.get_children(&parent);
     synced.await?;
     let mut workers = none_if_missing(listed.await)?.unwrap_or_default().0;
     workers.sort_unstable();

@@ -95,7 +95,8 @@ impl HostHandle {
         settlement: Settlement,
         on_rejection: OnRejection,
     ) -> Result<(), Error> {
-        let (task, (reply, outcome)) = (held.task(), oneshot::channel());
+        let task = held.task();
+        let (reply, outcome) = oneshot::channel();
         if !self.begin_settlement(held, settlement, on_rejection, Some(reply)) {
             return Err(self.not_held_error(task));
         }
@@ -111,7 +112,8 @@ impl HostHandle {
         on_rejection: OnRejection,
         reply: Option<Reply>,
     ) -> bool {
-        let (task, token) = (held.task(), held.token());
+        let task = held.task();
+        let token = held.token();
         self.update_in_batch(|table| {
             if table.has_interrupted()
                 && matches!(settlement, Settlement::Done(_) | Settlement::Forwarded(_))

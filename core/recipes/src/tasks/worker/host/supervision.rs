@@ -46,7 +46,8 @@ pub struct AttemptTerms {
 
 impl AttemptTerms {
     fn of(head: &TaskHead, runs_at_once: bool) -> AttemptTerms {
-        let (is_last, is_suspect) = (head.is_last_attempt(), head.is_suspect());
+        let is_last = head.is_last_attempt();
+        let is_suspect = head.is_suspect();
         let limit = head.options.limit.as_ref();
         let duration = |ms| (ms > 0).then(|| Duration::from_millis(ms));
         let waited_ms =

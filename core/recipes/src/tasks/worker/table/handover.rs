@@ -66,7 +66,8 @@ impl TaskTable {
         let key = self.ready.first().filter(|_| !self.is_stalled)?.clone();
         let is_first = self.handed.is_empty();
         let entry = self.advance(&key.1, Stage::Handed)?;
-        let (task, deadline) = (entry.assignment(), entry.since + entry.handover_timeout(is_first));
+        let task = entry.assignment();
+        let deadline = entry.since + entry.handover_timeout(is_first);
         self.handed.insert(key.0, key.1.clone());
         self.slots.offer(key, deadline);
         self.is_watched = true;
@@ -131,7 +132,8 @@ impl TaskTable {
     /// Notes that the handler of a dispatched task has been called.
     pub(crate) fn on_called(&mut self, Assignment { task, token, .. }: &Assignment) {
         if let Some(entry) = self.entries.get_mut(task).filter(|it| it.is_open(Some(*token))) {
-            (entry.is_queued, entry.since) = (false, Instant::now());
+            entry.is_queued = false;
+            entry.since = Instant::now();
             self.slots.set_queued(*token, false);
         }
     }

@@ -94,17 +94,20 @@ impl WorkerLoop {
         let mut listed: Vec<TaskId> = listed.into_iter().collect();
         listed.sort_unstable();
         listed.into_iter().for_each(|task| reads.read_assignment(task));
-        let (last_listed, mut writes) = (reads.count, FuturesUnordered::new());
+        let last_listed = reads.count;
+        let mut writes = FuturesUnordered::new();
         loop {
             // A start record describes every older assignment, so they must all have been read.
             if writes.is_empty() && reads.answered >= last_listed {
                 writes.extend(reads.starts.write(self));
             }
             for held_task in self.held_tasks.apply(TaskTable::take_unread) {
-                let (held_tasks, client) = (Arc::clone(&self.held_tasks), self.client.clone());
+                let held_tasks = Arc::clone(&self.held_tasks);
+                let client = self.client.clone();
                 tokio::spawn(resolve_inputs(held_tasks, client, held_task));
             }
-            let (mut fetched, mut written) = (Vec::new(), None);
+            let mut fetched = Vec::new();
+            let mut written = None;
             tokio::select! {
                 biased;
                 _ = states.changed() => return Ok(()),
@@ -150,7 +153,8 @@ async fn resolve_inputs(held_tasks: Arc<HeldTasks>, client: Client, held_task: A
         Err(Unresolved::Interrupted(_)) => return,
         Err(Unresolved::Ended(settlement)) => settlement,
     };
-    let (task, token) = (&held_task.task, Some(held_task.czxid));
+    let task = &held_task.task;
+    let token = Some(held_task.czxid);
     if held_tasks.update(|table| table.begin_settlement(task, token)).is_none() {
         return;
     }
@@ -306,7 +310,9 @@ impl PendingReads<'_> {
         let path = worker.layout.assignment(&worker.options.id, task);
         let delete = MultiOp::Delete { path, version: stat.version };
         let data = data.clone();
-        let (client, layout, task) = (worker.client.clone(), worker.layout.clone(), task.clone());
+        let client = worker.client.clone();
+        let layout = worker.layout.clone();
+        let task = task.clone();
         self.fetches.push_back(Box::pin(async move {
             let committed = async {
                 let creator = layout.creator(&client).await?;
@@ -378,7 +384,8 @@ impl PendingReads<'_> {
             (replaced, marked.as_ref().and_then(|_| table.cancel(&task)))
         });
         if let Some(token) = replaced {
-            let (task, cause) = (task.clone(), Cause::Vanished);
+            let task = task.clone();
+            let cause = Cause::Vanished;
             let reason = "revoked and assigned again while the client was disconnected".to_owned();
             worker.events.push(WorkerEvent::Revoked { task, token, cause, reason });
         }

@@ -20,7 +20,8 @@ impl WorkerLoop {
     /// This method returns once the worker is draining and holds no tasks. If the master assigns
     /// another task at that moment, `shut_down` puts the task back in the queue.
     pub(super) async fn publish_demand(&self, registration: &Registration) {
-        let (mut demand, mut usable) = (self.demand.clone(), self.held_tasks.usable.subscribe());
+        let mut demand = self.demand.clone();
+        let mut usable = self.held_tasks.usable.subscribe();
         loop {
             let current = *demand.borrow_and_update();
             if !current.accepts_tasks() {
@@ -61,7 +62,8 @@ impl WorkerLoop {
         let marker_path = self.layout.paused_worker(&self.options.id);
         let marker = self.client.exists_watch(&marker_path);
         let record = self.client.get_watch(registration.path());
-        let ((paused, marker), (data, _, record)) = (marker.await?, record.await?);
+        let (paused, marker) = marker.await?;
+        let (data, _, record) = record.await?;
         let owns_marker = paused.is_some() && is_generated(&self.options.id);
         self.owns_pause_marker.store(owns_marker, Ordering::Relaxed);
         if owns_marker {

@@ -92,7 +92,8 @@ impl StartWriter {
         let except = skipped.map(|(task, _)| task.to_string()).collect();
         let path = layout.assignments(&options.id);
         ops.push(MultiOp::set(&path, encode(&StartRecord { through, except }, b""), self.version));
-        let (written, client) = (client.multi(ops), client.clone());
+        let written = client.multi(ops);
+        let client = client.clone();
         Some(Box::pin(async move {
             match written.await {
                 Ok(_) => Ok(StartOutcome::Recorded(keys)),

@@ -43,7 +43,8 @@ async fn next_offers(worker: &Worker, count: usize) -> Vec<Assignment> {
 
 /// Waits until the registration of a worker advertises `capacity`.
 async fn wait_for_capacity(client: &Client, root: &str, worker: &str, capacity: u32) {
-    let (path, wanted) = (format!("{root}/workers/{worker}"), format!("\"capacity\":{capacity},"));
+    let path = format!("{root}/workers/{worker}");
+    let wanted = format!("\"capacity\":{capacity},");
     loop {
         let (data, _, mut watch) = client.get_watch(&path).await.expect("read the registration");
         if String::from_utf8_lossy(&data).contains(&wanted) {
@@ -55,7 +56,8 @@ async fn wait_for_capacity(client: &Client, root: &str, worker: &str, capacity: 
 
 /// Registers a worker that does nothing, and waits until it has been assigned a task.
 async fn register_frozen_worker(client: &Client, root: &str, registration: &'static str) {
-    let (parent, acl) = (format!("{root}/assign/frozen"), Acl::open_unsafe());
+    let parent = format!("{root}/assign/frozen");
+    let acl = Acl::open_unsafe();
     let path = format!("{root}/workers/frozen");
     client.create(&path, registration, CreateMode::Ephemeral, &acl).await.expect("register");
     while client.get_children(&parent).await.ok().is_none_or(|(names, _)| names.is_empty()) {}
@@ -66,7 +68,8 @@ async fn register_frozen_worker(client: &Client, root: &str, registration: &'sta
 #[tokio::test]
 async fn only_started_tasks_of_a_vanished_worker_use_an_attempt() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let master = start_master(&client, &root, "m").await;
     let session = fixture.client().await;
@@ -79,7 +82,8 @@ async fn only_started_tasks_of_a_vanished_worker_use_an_attempt() {
     crashed.stop().await.expect("stop a worker whose client is closed");
 
     let worker = start_worker(&client, &root, "w", 3).await;
-    let (path, acl) = (format!("{root}/assign/w/t-0000000099"), Acl::open_unsafe());
+    let path = format!("{root}/assign/w/t-0000000099");
+    let acl = Acl::open_unsafe();
     let record = "{\"attempt\":1}\n";
     client.create(&path, record, CreateMode::Persistent, &acl).await.expect("assign a task");
     let newer = next_assignment(&worker).await;
@@ -97,7 +101,8 @@ async fn only_started_tasks_of_a_vanished_worker_use_an_attempt() {
 #[tokio::test]
 async fn offers_that_are_never_started_go_to_another_worker() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let mut tasks = submit(&queue, 3, 1).await;
@@ -129,7 +134,8 @@ async fn offers_that_are_never_started_go_to_another_worker() {
 #[tokio::test]
 async fn live_worker_restores_the_capacity_that_a_master_reset() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let _worker = start_worker(&client, &root, "w", 2).await;
     let suspended = "{\"capacity\":0,\"records_starts\":true}\n";
     client.set(&format!("{root}/workers/w"), suspended, -1).await.expect("reset the capacity");
@@ -139,7 +145,8 @@ async fn live_worker_restores_the_capacity_that_a_master_reset() {
 #[tokio::test]
 async fn assignment_to_a_worker_of_an_earlier_release_counts_as_started() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let task = submit(&queue, 1, 1).await.remove(0);
@@ -152,7 +159,8 @@ async fn assignment_to_a_worker_of_an_earlier_release_counts_as_started() {
 #[tokio::test]
 async fn starts_and_results_are_batched_and_fail_separately() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 9).await;
@@ -175,7 +183,8 @@ async fn starts_and_results_are_batched_and_fail_separately() {
     }
     assert_eq!(zxids, [zxids[0]; 4], "one multi should commit all results");
     // An existing result makes the server reject the next batch.
-    let (path, acl) = (format!("{root}/results/{}", second[1].task), Acl::open_unsafe());
+    let path = format!("{root}/results/{}", second[1].task);
+    let acl = Acl::open_unsafe();
     client.create(&path, "", CreateMode::Persistent, &acl).await.expect("create a result");
     let committed = join_all(second.iter().map(complete)).await;
     assert_eq!(committed.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true, true]);
@@ -184,7 +193,9 @@ async fn starts_and_results_are_batched_and_fail_separately() {
 #[tokio::test]
 async fn start_survives_a_lost_reply() {
     let fixture = Fixture::start();
-    let (root, client, proxy) = (fixture.root("app"), fixture.client().await, fixture.proxy());
+    let root = fixture.root("app");
+    let client = fixture.client().await;
+    let proxy = fixture.proxy();
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let session = connect(proxy.address()).await;
@@ -203,7 +214,8 @@ async fn start_survives_a_lost_reply() {
 #[tokio::test]
 async fn revoked_handler_keeps_its_slot_until_it_returns() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
@@ -235,7 +247,8 @@ async fn revoked_handler_keeps_its_slot_until_it_returns() {
 #[tokio::test]
 async fn suspects_are_retried_apart_across_a_change_of_master() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let mut master = start_master(&client, &root, "m").await;
     let crashed = start_worker(&client, &root, "crashed", 3).await;
@@ -259,7 +272,8 @@ async fn suspects_are_retried_apart_across_a_change_of_master() {
 #[tokio::test]
 async fn survivors_of_a_crash_run_together_until_their_last_attempt() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     submit(&queue, 8, 3).await;
@@ -283,7 +297,8 @@ async fn survivors_of_a_crash_run_together_until_their_last_attempt() {
 #[tokio::test]
 async fn failing_worker_does_not_receive_its_own_retries() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let (broken, healthy) = tokio::join!(
         start_worker(&client, &root, "broken", 4),
@@ -302,7 +317,8 @@ async fn failing_worker_does_not_receive_its_own_retries() {
 #[tokio::test]
 async fn progress_is_coalesced() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let task = submit(&queue, 1, 1).await.remove(0);
     let claim = queue.claim("w").await.expect("claim a task");
@@ -319,7 +335,8 @@ async fn progress_is_coalesced() {
 #[tokio::test]
 async fn stopping_a_master_succeeds_after_its_client_is_closed() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let (master, worker) =
         tokio::join!(start_master(&client, &root, "m"), start_worker(&client, &root, "w", 1));
     client.close().await.expect("close");
@@ -351,9 +368,10 @@ async fn suspects_are_claimed_one_at_a_time() {
 #[tokio::test]
 async fn failing_claimer_leaves_retries_to_another_worker() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("queue"), fixture.client().await);
-    let (broken, healthy) =
-        (TaskQueue::new(client.clone(), &root), TaskQueue::new(client.clone(), &root));
+    let root = fixture.root("queue");
+    let client = fixture.client().await;
+    let broken = TaskQueue::new(client.clone(), &root);
+    let healthy = TaskQueue::new(client.clone(), &root);
     submit(&healthy, 12, 2).await;
     let busy = healthy.claim("healthy").await.expect("claim a task");
     for _ in 0..5 {

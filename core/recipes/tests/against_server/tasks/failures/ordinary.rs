@@ -25,9 +25,11 @@ struct Scene {
 impl Scene {
     async fn start() -> Scene {
         let fixture = Fixture::start();
-        let (root, client, relay) = (fixture.root("app"), fixture.client().await, fixture.proxy());
-        let (queue, _master) =
-            (TaskQueue::new(client.clone(), &root), start_master(&client, &root, "m").await);
+        let root = fixture.root("app");
+        let client = fixture.client().await;
+        let relay = fixture.proxy();
+        let queue = TaskQueue::new(client.clone(), &root);
+        let _master = start_master(&client, &root, "m").await;
         Scene { fixture, root, client, queue, relay, _master }
     }
 
@@ -106,7 +108,8 @@ async fn worker_whose_write_is_unanswered_runs_nothing_more() {
 #[tokio::test]
 async fn task_that_waits_in_one_process_leaves_the_slot_of_another_free() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let worker = start_worker(&client, &root, "w", 2).await;
     worker.host().set_queue_room(8);
     let mut offers = Vec::new();

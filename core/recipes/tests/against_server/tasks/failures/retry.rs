@@ -12,7 +12,8 @@ const HOUR: Duration = Duration::from_secs(3_600);
 #[tokio::test]
 async fn explicit_delay_replaces_the_backoff_and_the_attempt_counts() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
@@ -41,7 +42,8 @@ async fn explicit_delay_replaces_the_backoff_and_the_attempt_counts() {
 #[tokio::test]
 async fn stream_reports_a_retry_that_succeeded_while_it_was_disconnected() {
     let fixture = Fixture::start();
-    let (root, relay) = (fixture.root("stream"), fixture.proxy());
+    let root = fixture.root("stream");
+    let relay = fixture.proxy();
     let queue = TaskQueue::new(fixture.client().await, &root);
     let task = queue.submit("".into(), SubmitOptions::default()).await.unwrap();
     queue.cancel(&task, "").await.unwrap();

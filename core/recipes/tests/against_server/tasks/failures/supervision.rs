@@ -14,7 +14,8 @@ use crate::fixture::{
 #[tokio::test]
 async fn suspect_stays_one_on_another_worker() {
     let fixture = Fixture::start();
-    let (client, root) = (fixture.client().await, fixture.root("suspect-moves"));
+    let client = fixture.client().await;
+    let root = fixture.root("suspect-moves");
     let _master = start_master(&client, &root, "m").await;
     let first = start_worker(&client, &root, "first", 1).await;
     let second = start_worker(&client, &root, "second", 0).await;
@@ -35,7 +36,8 @@ async fn suspect_stays_one_on_another_worker() {
 #[tokio::test]
 async fn reported_timeout_uses_an_attempt_without_draining_the_worker() {
     let fixture = Fixture::start();
-    let (client, root) = (fixture.client().await, fixture.root("reported-timeout"));
+    let client = fixture.client().await;
+    let root = fixture.root("reported-timeout");
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 2).await;
     let queue = TaskQueue::new(client.clone(), &root);
@@ -63,7 +65,8 @@ async fn reported_timeout_uses_an_attempt_without_draining_the_worker() {
 #[tokio::test]
 async fn tasks_that_need_a_process_leave_the_other_slots_to_those_that_share() {
     let fixture = Fixture::start();
-    let (client, root) = (fixture.client().await, fixture.root("exclusive"));
+    let client = fixture.client().await;
+    let root = fixture.root("exclusive");
     let options = WorkerOptions::new("w", 0).with_functions(["async", "blocking"]);
     let worker = Worker::start(&client, &root, options).await.expect("start");
     worker.host().set_exclusive_capacity(1, ["blocking".to_owned()].iter());
@@ -96,7 +99,8 @@ async fn tasks_that_need_a_process_leave_the_other_slots_to_those_that_share() {
 #[tokio::test]
 async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
     let fixture = Fixture::start();
-    let (client, root) = (fixture.client().await, fixture.root("interrupted"));
+    let client = fixture.client().await;
+    let root = fixture.root("interrupted");
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 2).await;
     worker.host().outlast_outages();
@@ -121,7 +125,9 @@ async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
 #[tokio::test]
 async fn last_attempt_is_revoked_only_when_a_server_reports_the_expiry() {
     let fixture = Fixture::start();
-    let (client, root, proxy) = (fixture.client().await, fixture.root("cut-off"), fixture.proxy());
+    let client = fixture.client().await;
+    let root = fixture.root("cut-off");
+    let proxy = fixture.proxy();
     let _master = start_master(&client, &root, "m").await;
     let worker =
         start_worker(&connect_with_short_session(proxy.address()).await, &root, "w", 2).await;

@@ -27,7 +27,8 @@ async fn intervals(schedules: &Schedules) -> Vec<(String, u64)> {
 #[tokio::test]
 async fn workers_that_start_together_write_each_change_once() {
     let fixture = Fixture::start();
-    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let root = fixture.root("app");
+    let client = fixture.client().await;
     let mut workers = Vec::new();
     for _ in 0..6 {
         workers.push(Schedules::new(fixture.client().await, &root));
@@ -43,7 +44,8 @@ async fn workers_that_start_together_write_each_change_once() {
     };
     start(&["kept", "changed", "dropped"].map(|name| declared(name, "report", HOUR_MS))).await;
     workers[0].pause("changed").await.expect("pause the schedule");
-    let (kept, changed) = (version("kept").await, version("changed").await);
+    let kept = version("kept").await;
+    let changed = version("changed").await;
 
     start(&[declared("kept", "report", HOUR_MS), declared("changed", "report", 2 * HOUR_MS)]).await;
     let expected = [("changed".to_owned(), 2 * HOUR_MS), ("kept".to_owned(), HOUR_MS)];
@@ -57,7 +59,8 @@ async fn workers_that_start_together_write_each_change_once() {
 async fn declaring_keeps_manual_schedules_and_those_of_other_tasks() {
     let fixture = Fixture::start();
     let schedules = Schedules::new(fixture.client().await, &fixture.root("app"));
-    let (report, mail) = (["report".to_owned()], ["mail".to_owned()]);
+    let report = ["report".to_owned()];
+    let mail = ["mail".to_owned()];
     let hourly = |name| declared(name, "report", HOUR_MS);
     schedules.declare(&mail, &[declared("other", "mail", HOUR_MS)]).await.expect("declare");
     schedules.declare(&report, &[hourly("edited")]).await.expect("declare");

@@ -173,8 +173,8 @@ async fn input_that_disappears_or_is_not_json_fails_its_dependent() {
     assert_eq!(flow.reason(&dependent).await, missing(&purged));
 
     let parts = [flow.submit(plain()).await, flow.submit(plain()).await];
-    let (total, text) =
-        (flow.gather(&parts, plain()).await, flow.gather(&parts[1..], plain()).await);
+    let total = flow.gather(&parts, plain()).await;
+    let text = flow.gather(&parts[1..], plain()).await;
     flow.complete(&parts[0], "1").await;
     flow.queue.forget(&parts[0]).await.unwrap();
     flow.complete(&parts[1], "1,2").await;

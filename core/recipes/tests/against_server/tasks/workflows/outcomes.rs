@@ -24,7 +24,8 @@ impl Flow {
 #[tokio::test]
 async fn task_receives_results_and_failures() {
     let mut flow = Flow::start(1).await;
-    let (done, failed) = (flow.submit(plain()).await, flow.submit(plain()).await);
+    let done = flow.submit(plain()).await;
+    let failed = flow.submit(plain()).await;
     let cancelled = flow.submit(stuck().name("part")).await;
     let report = flow.collect(&[&done, &failed, &cancelled], plain()).await;
     let strict = flow.collect(&[&failed], plain().after([&failed])).await;
@@ -67,9 +68,10 @@ async fn dead_letter_is_kept_until_its_failure_has_been_received() {
     let mut flow = Flow::start(1).await;
     let dead_retention = Some(Duration::from_millis(1));
     flow.change_master(MasterOptions { dead_retention, ..MasterOptions::new("next") }.into()).await;
-    let (failed, slow) = (flow.submit(stuck()).await, flow.submit(plain()).await);
-    let (report, other) =
-        (flow.collect(&[&failed, &slow], plain()).await, flow.submit(stuck()).await);
+    let failed = flow.submit(stuck()).await;
+    let slow = flow.submit(plain()).await;
+    let report = flow.collect(&[&failed, &slow], plain()).await;
+    let other = flow.submit(stuck()).await;
     for task in [&failed, &other] {
         flow.queue.cancel(task, "").await.unwrap();
     }

@@ -31,7 +31,8 @@ async fn later_attempt_submits_only_the_new_calls() {
     let flow = Flow::start(1).await;
     let parent = flow.submit(plain().submit_once(true)).await;
     let held = flow.expect(&parent).await;
-    let (options, calls) = (stuck(), ["a", "b", "a"]);
+    let options = stuck();
+    let calls = ["a", "b", "a"];
     // An attempt that has lost its task can still be running.
     let (first, rival) = tokio::join!(
         flow.attempt(&parent, &calls, &options),
@@ -57,7 +58,8 @@ async fn later_attempt_submits_only_the_new_calls() {
 #[tokio::test]
 async fn results_are_kept_until_the_parent_is_deleted() {
     let mut flow = Flow::start(2).await;
-    let (parent, unkept) = (flow.submit(plain()).await, plain().keep_result(Duration::ZERO));
+    let parent = flow.submit(plain()).await;
+    let unkept = plain().keep_result(Duration::ZERO);
     let held = flow.expect(&parent).await;
     let parts = flow.attempt(&parent, &["a"], &unkept).await.unwrap();
     flow.complete(&parts[0], "1").await;

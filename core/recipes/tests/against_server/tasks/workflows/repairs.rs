@@ -82,7 +82,8 @@ async fn retry_of_a_returned_output_runs_only_the_failed_parts() {
 async fn cancelled_task_is_only_revived_by_its_own_retry() {
     let flow = Flow::start(1).await;
     let parent = flow.submit(plain()).await;
-    let (running, child) = (flow.expect(&parent).await, flow.submit(stuck()).await);
+    let running = flow.expect(&parent).await;
+    let child = flow.submit(stuck()).await;
     flow.forward(running, &child).await;
     flow.queue.cancel(&parent, "").await.unwrap();
     assert!(flow.queue.retry(&parent).await.unwrap());
@@ -135,7 +136,8 @@ async fn after_accepts_a_deleted_input_only_if_it_had_succeeded() {
     assert_eq!(flow.waits_for(&delayed).await, "the task is not due yet");
     flow.complete(&flow.submit(plain().after([&done])).await, "0").await;
 
-    let (forgotten, purged) = (flow.submit(stuck()).await, flow.submit(plain().name("gone")).await);
+    let forgotten = flow.submit(stuck()).await;
+    let purged = flow.submit(plain().name("gone")).await;
     let dependent = flow.submit(plain().after([&purged])).await;
     flow.stop_master().await;
     flow.queue.cancel(&forgotten, "").await.unwrap();
@@ -154,7 +156,8 @@ async fn after_accepts_a_deleted_input_only_if_it_had_succeeded() {
 async fn many_deletions_neither_fail_a_dependent_nor_repeat_a_handler() {
     let mut flow = Flow::start(1).await;
     flow.submit(stuck().name("unwanted")).await;
-    let (early, late) = (flow.submit(plain()).await, flow.submit(plain()).await);
+    let early = flow.submit(plain()).await;
+    let late = flow.submit(plain()).await;
     flow.complete(&early, "0").await;
     flow.complete(&late, "0").await;
     flow.queue.forget(&early).await.unwrap();

@@ -46,7 +46,8 @@ async fn counts_cover_the_same_tasks_from_start_to_end() {
 #[tokio::test]
 async fn cancellation_spares_what_other_tasks_need() {
     let flow = Flow::start(1).await;
-    let (own, below_shared) = (flow.submit(plain()).await, flow.submit(stuck()).await);
+    let own = flow.submit(plain()).await;
+    let below_shared = flow.submit(stuck()).await;
     flow.expect(&own).await;
     let shared = flow.gather(from_ref(&below_shared), plain()).await;
     let middle = flow.collect(&[&own], plain()).await;

@@ -195,7 +195,8 @@ impl<'a> Planner<'a> {
     }
 
     fn set_data(&mut self, path: &str, znode: &Znode, version: i32) -> Result<(), Failure> {
-        let (size, limit) = (self.set_size(path, znode), self.client.options().max_request);
+        let size = self.set_size(path, znode);
+        let limit = self.client.options().max_request;
         if size > limit {
             let reason = format!(
                 "writing the data takes a request of {size} bytes, but the limit is {limit}; \

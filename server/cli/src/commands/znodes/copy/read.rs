@@ -117,7 +117,8 @@ fn read_znode(client: &Client, path: &str) -> impl Future<Output = Result<Found,
     let mut pending = request();
     async move {
         loop {
-            let ((acl, earlier), (data, stat)) = (pending.0.await?, pending.1.await?);
+            let (acl, earlier) = pending.0.await?;
+            let (data, stat) = pending.1.await?;
             if (earlier.czxid, earlier.aversion) == (stat.czxid, stat.aversion) {
                 let znode = Znode { data, acl, sequence: counter(path, &stat), skipped: 0 };
                 return Ok(Found { znode, stat, has_stale_listing: false });

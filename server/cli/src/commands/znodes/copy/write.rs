@@ -103,11 +103,13 @@ fn send(client: &Client, path: &str, write: &ZnodeWrite) -> Response {
         ZnodeWrite::SetData(Some(data), version) => erase(client.set(path, data.clone(), *version)),
         // The client can send null data only in a multi.
         ZnodeWrite::Create(None, acl) => {
-            let (path, acl) = (path.to_owned(), acl.clone());
+            let path = path.to_owned();
+            let acl = acl.clone();
             erase(client.multi(vec![MultiOp::Create { path, data: None, mode, acl, ttl_ms: 0 }]))
         }
         ZnodeWrite::SetData(None, version) => {
-            let (path, version) = (path.to_owned(), *version);
+            let path = path.to_owned();
+            let version = *version;
             erase(client.multi(vec![MultiOp::SetData { path, data: None, version }]))
         }
         ZnodeWrite::SetAcl(acl, version) => erase(client.set_acl(path, acl, *version)),

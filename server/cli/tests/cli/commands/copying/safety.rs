@@ -37,12 +37,14 @@ fn offline(directory: &Path, line: &str) {
 /// Follows a source that has the backup `backup` and one more znode. Then `replace` creates the
 /// directory `next`, on which the source returns.
 fn stops_when_the_source_returns_with(replace: fn(&Path), reason: &str) {
-    let (scratch, new) = (tempfile::tempdir().unwrap(), server());
+    let scratch = tempfile::tempdir().unwrap();
+    let new = server();
     let at = |name: &str| Server::builder().data_dir(scratch.path().join(name));
     let old = at("data").start().unwrap();
     populate(&old);
     offline(scratch.path(), "backup data backup");
-    let (address, following) = (old.address(), follow(&new, &old.address(), &[]));
+    let address = old.address();
+    let following = follow(&new, &old.address(), &[]);
     stdout_of(&old, &["create", "/app/late"]);
     wait_for(&new, "/app/late");
     let copied = stdout_of(&new, &["export", "/"]);
@@ -77,7 +79,8 @@ fn follow_stops_when_the_source_is_restored() {
 
 #[test]
 fn follow_copies_the_deletions_that_it_missed() {
-    let (old, new) = (server(), server());
+    let old = server();
+    let new = server();
     for path in ["/a", "/a/b", "/c"] {
         stdout_of(&old, &["create", path]);
     }
@@ -119,7 +122,8 @@ fn follow_stops_before_it_overwrites_another_client() {
         (&["set", "/app", "theirs"], &["delete", "/app"]),
         (&["create", "/app/theirs"], &["delete", "/app"]),
     ] {
-        let (old, new) = (server(), server());
+        let old = server();
+        let new = server();
         stdout_of(&old, &["create", "/app"]);
         let following = follow(&new, &old.address(), &[]);
         stdout_of(&new, theirs);
@@ -132,10 +136,11 @@ fn follow_stops_before_it_overwrites_another_client() {
 
 #[test]
 fn follow_continues_when_znodes_expire_on_the_target() {
-    let (old, builder) = (server(), Server::builder());
+    let old = server();
+    let builder = Server::builder();
     let new = builder.property("znode.container.checkIntervalMs", "50").unwrap().start().unwrap();
-    let (mut writer, mut reader) =
-        (RawClient::connect(&old.address()), RawClient::connect(&new.address()));
+    let mut writer = RawClient::connect(&old.address());
+    let mut reader = RawClient::connect(&new.address());
     for path in ["/idle", "/locks", "/locks/one"] {
         writer.create(path, "");
         stdout_of(&new, &["create", "-c", path]);
@@ -165,7 +170,8 @@ fn follow_continues_when_znodes_expire_on_the_target() {
 
 #[test]
 fn overwrite_updates_read_only_znodes() {
-    let (old, new) = (server(), server());
+    let old = server();
+    let new = server();
     stdout_of(&old, &["create", "/locked", "one", "world:anyone:ra"]);
     stdout_of(&old, &["create", "/fixed", "one", "world:anyone:r"]);
     stdout_of(&new, &["follow", &old.address(), "--once"]);
@@ -197,7 +203,8 @@ fn import_overwrites_a_znode_that_it_may_not_read() {
 fn interrupted_import_with_credentials_admits_only_their_owner() {
     let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
     let lines = ["", "/a", "/b"].map(|it| format!(r#"{{"path":"{it}","acl":["world:anyone:r"]}}"#));
-    let (input, flags) = (lines.join("\n"), ["--overwrite", "--auth", "digest:alice:secret"]);
+    let input = lines.join("\n");
+    let flags = ["--overwrite", "--auth", "digest:alice:secret"];
     stdout_of(&server, &["create", "/to"]);
     stdout_of(&server, &["quota", "/to", "-N", "2"]);
     assert!(import(&server, &input, &flags).unwrap_err().contains("QUOTA_EXCEEDED"));
@@ -233,7 +240,8 @@ fn import_checks_the_target_before_it_changes_anything() {
 
 #[test]
 fn import_leaves_out_a_skip_that_would_take_too_long() {
-    let (server, file) = (server(), tempfile::NamedTempFile::new().unwrap());
+    let server = server();
+    let file = tempfile::NamedTempFile::new().unwrap();
     let line = format!(r#"{{"path":"",{OPEN},"sequence":7,"skipped":536000000}}"#);
     std::fs::write(&file, line).unwrap();
     let output = run(&server, &["import", "/to", file.path().to_str().unwrap()]);
@@ -254,7 +262,8 @@ fn filtered_export_is_imported() {
 
 #[test]
 fn follow_rejects_paths_that_belong_to_the_servers() {
-    let (old, new) = (server(), server());
+    let old = server();
+    let new = server();
     for path in ["/services", "/services/zookeeper"] {
         stdout_of(&old, &["create", path]);
     }

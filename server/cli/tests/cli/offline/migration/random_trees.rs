@@ -70,7 +70,8 @@ fn random_tree(rng: &mut Rng, has_wide_counter: bool) -> Tree {
     let data = Some(vec![b'x'; DEFAULT_MAX_FRAME - 20 - LARGEST.len()].into());
     tree.insert(LARGEST.to_owned(), Znode { data, ..random_znode(rng) });
     if has_wide_counter {
-        let (data, counter) = (Some(Bytes::new()), 1 << 31 | rng.u64(..1 << 30));
+        let data = Some(Bytes::new());
+        let counter = 1 << 31 | rng.u64(..1 << 30);
         tree.insert(WIDE.to_owned(), Znode { data, counter, ..random_znode(rng) });
     }
     for path in Vec::from_iter(tree.keys().skip(1).cloned()) {
@@ -121,7 +122,8 @@ impl Site {
 
     fn read(&self) -> Tree {
         let mut client = RawClient::connect(&self.server.address());
-        let (mut tree, mut unread) = (Tree::new(), vec![ROOT.to_owned()]);
+        let mut tree = Tree::new();
+        let mut unread = vec![ROOT.to_owned()];
         while let Some(path) = unread.pop() {
             let request = (&path, false, ChildRange::new("", u16::MAX, false));
             let (names, stat): (Vec<String>, Stat) = client.ask(OpCode::GetChildren2, &request);
@@ -129,7 +131,8 @@ impl Site {
             let GetAclResponse { acl, .. } = client.ask(OpCode::GetAcl, &path);
             let laps = if path == WIDE { stat.version as u64 } else { 0 };
             let counter = laps << 31 | u64::from(pinfold_recipes::next_sequence(&stat));
-            let (data, is_ephemeral) = (client.get(&path, false).0, stat.is_ephemeral());
+            let data = client.get(&path, false).0;
+            let is_ephemeral = stat.is_ephemeral();
             tree.insert(path, Znode { data, acl, counter, is_ephemeral });
         }
         tree
@@ -139,7 +142,8 @@ impl Site {
         let actual = self.read();
         let describe = |znode: Option<&Znode>| format!("{znode:?}").replace("xx", "");
         for path in actual.keys().chain(self.expected.keys()) {
-            let (found, expected) = (actual.get(path), self.expected.get(path));
+            let found = actual.get(path);
+            let expected = self.expected.get(path);
             assert!(found == expected, "{path}: {} != {}", describe(found), describe(expected));
         }
     }
@@ -241,12 +245,14 @@ fn copy_offline(rng: &mut Rng, source: &Site, route: Route, directory: TempDir) 
 }
 
 fn copy_online(rng: &mut Rng, source: &Site, route: Route, directory: TempDir) -> Option<Site> {
-    let (file, from) = (directory.path().join("export"), source.hosts());
+    let file = directory.path().join("export");
+    let from = source.hosts();
     let mut expected = source.expected.clone();
     expected.retain(|_, znode| !znode.is_ephemeral);
     let target = Site::start(directory, expected);
     target.run(&["create", ROOT]);
-    let (empty, to) = (target.read(), target.hosts());
+    let empty = target.read();
+    let to = target.hosts();
     let mut args = vec!["follow", &from, "--once", "--overwrite", "--hosts"];
     if let Route::Export = route {
         args = vec!["import", "/", file.to_str().unwrap(), "--overwrite", "--hosts"];
@@ -302,7 +308,8 @@ fn interrupt_online(rng: &mut Rng, target: &Site, args: &[&str]) {
 
 fn run_seed(seed: u64) {
     let mut rng = Rng::with_seed(seed);
-    let (tree, directory) = (random_tree(&mut rng, seed % 3 == 2), tempfile::tempdir().unwrap());
+    let tree = random_tree(&mut rng, seed % 3 == 2);
+    let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("snapshot.1"), snapshot_of(&tree)).unwrap();
     let import = ["import", "--zookeeper", ".", "--allow-missing-logs", "--data-dir", "data"];
     succeed(pinfold(&import).current_dir(&directory));

@@ -194,7 +194,8 @@ impl ActionRun<'_> {
         &self,
         read: impl FnOnce(&Inspector<'_>) -> T + Send + 'static,
     ) -> Result<T, HttpError> {
-        let (connector, path) = (self.connector.clone(), self.request.path.clone());
+        let connector = self.connector.clone();
+        let path = self.request.path.clone();
         let work = self.connector.shared.environment.offload(move || {
             let tree = CallerTree { shared: &connector.shared, ids: &connector.ids };
             Inspector::open(&tree, &path).map(|queue| read(&queue))

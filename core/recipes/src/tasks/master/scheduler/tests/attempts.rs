@@ -11,7 +11,8 @@ const APART: Duration = Duration::from_secs(60);
 
 /// Makes a task a suspect with another attempt left after this one.
 fn survivor(ready: &mut Ready) {
-    (ready.head.scheduling.apart, ready.head.attempt) = (APART.as_millis() as u64, 2);
+    ready.head.scheduling.apart = APART.as_millis() as u64;
+    ready.head.attempt = 2;
 }
 
 /// Makes a task a suspect on its last attempt.
@@ -84,7 +85,8 @@ fn only_the_unstarted_offer_is_withdrawn() {
     let mut scheduler = scheduler_with_offers();
     scheduler.add(1..=2, |ready| ready.head.options.limits.close = 0);
     assert_eq!(scheduler.step(), "1a 2a");
-    let (worker, mut out) = ("a".to_owned(), Vec::new());
+    let worker = "a".to_owned();
+    let mut out = Vec::new();
     scheduler.on_event(QueueNode::Assignments(worker.clone()), EventKind::DataChanged, &mut out);
     assert_eq!(scheduler.planned(), [], "a task without deadlines should cost no read");
     scheduler.wait(WITHDRAWAL_DELAY);
@@ -315,7 +317,8 @@ fn declined_retry_is_not_counted_as_another_failure() {
     let mut scheduler = scheduler(&[("a", 1)], 0);
     scheduler.add(1..=5, |ready| {
         failed_on(&["a"])(ready);
-        (ready.head.attempt, ready.head.scheduling.assigned_attempt) = (2, 2);
+        ready.head.attempt = 2;
+        ready.head.scheduling.assigned_attempt = 2;
     });
     assert!(!scheduler.workers.states["a"].throttle.is_failing(scheduler.now));
 }
@@ -488,8 +491,8 @@ fn large_task_waits_for_a_free_slot_and_is_not_overtaken() {
     let head = WorkerHead { capacity: 1, prefetch: 2, abilities, ..WorkerHead::default() };
     scheduler.on_worker_read("a", Some(head), &mut Vec::new());
     scheduler.add(1..=2, |ready| {
-        (ready.payload, ready.head.options.needs) =
-            (vec![0; 20_000].into(), vec!["gpu".to_owned()].into());
+        ready.payload = vec![0; 20_000].into();
+        ready.head.options.needs = vec!["gpu".to_owned()].into();
     });
     scheduler.add(3..=9, |_| {});
     assert_eq!(scheduler.step(), "1a");

@@ -28,7 +28,8 @@ fn later_tasks_do_not_keep_earlier_ones_out_of_the_cache() {
 
 #[test]
 fn declined_task_is_promoted_although_the_master_keeps_reconnecting() {
-    let (mut scheduler, mut order) = (Scheduler::new(Instant::now()), Vec::new());
+    let mut scheduler = Scheduler::new(Instant::now());
+    let mut order = Vec::new();
     let delay = Duration::from_millis(100);
     for _ in 0..2 {
         let mut scan = Scan { backlog: listed(1..=40), ..Scan::default() };
@@ -80,7 +81,8 @@ fn round_trips_to_assign(
 
 #[test]
 fn due_tasks_are_read_together_although_later_tasks_fill_the_cache() {
-    let (mut scheduler, delay) = (scheduler(&[("a", 200)], 0), Duration::from_secs(1));
+    let mut scheduler = scheduler(&[("a", 200)], 0);
+    let delay = Duration::from_secs(1);
     scheduler.add(1..=200, |ready| ready.due_in = delay);
     let large = Bytes::from(vec![0; READY_BYTES / 100]);
     scheduler.add(201..=400, |ready| ready.payload = large.clone());

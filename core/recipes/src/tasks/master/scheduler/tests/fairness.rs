@@ -46,7 +46,8 @@ impl Shop {
 
     /// Runs at least `count` tasks, and returns their keys in the order of their assignments.
     fn run(&mut self, count: usize) -> String {
-        let (mut keys, out) = (String::new(), &mut Vec::new());
+        let mut keys = String::new();
+        let out = &mut Vec::new();
         while keys.len() < count {
             let assignments = self.scheduler.assignments();
             assert!(!assignments.is_empty(), "a slot stays idle after {keys}");
@@ -176,7 +177,8 @@ fn retried_dead_letters_take_turns() {
     let mut shop = Shop::new(1);
     let last = LastFailure { cause: Cause::Failed, reason: String::new(), trace: String::new() };
     shop.submit_with("f", "aaa", |head| {
-        (head.scheduling.turn, head.history.last) = (1, Some(last.clone()));
+        head.scheduling.turn = 1;
+        head.history.last = Some(last.clone());
     });
     shop.submit("f", "bb");
     assert_eq!(shop.run(5), "ababa");

@@ -104,7 +104,9 @@ fn task_obeys_its_own_limit_and_that_of_its_function() {
     let mut scheduler = scheduler_with_functions();
     scheduler.control(false, FunctionLimit::new().max_starts(2, MINUTE));
     for (tasks, key) in [(1..=2, "x"), (3..=3, "y"), (4..=4, "z")] {
-        let (key, max_starts, period_ms) = (key.to_owned(), 1, 1_000);
+        let key = key.to_owned();
+        let max_starts = 1;
+        let period_ms = 1_000;
         let limit = Arc::new(KeyLimit { key, max_running: 0, max_starts, period_ms });
         scheduler.add(tasks, |ready| {
             of("hook")(ready);
@@ -118,7 +120,8 @@ fn task_obeys_its_own_limit_and_that_of_its_function() {
         }
         _ => None,
     };
-    let (create, set) = (WriteKind::Create, WriteKind::Set);
+    let create = WriteKind::Create;
+    let set = WriteKind::Set;
     assert_eq!(
         scheduler.planned().into_iter().filter_map(writes).collect::<Vec<_>>(),
         [

@@ -99,7 +99,8 @@ fn blocked_key_leaves_the_lanes_and_the_workers_to_other_tasks() {
 
 #[test]
 fn tasks_of_a_key_run_by_priority_and_then_by_age() {
-    let (mut scheduler, limit) = (scheduler(&[("a", 9)], 0), running("k", 1));
+    let mut scheduler = scheduler(&[("a", 9)], 0);
+    let limit = running("k", 1);
     scheduler.add(1..=6, |ready| {
         with(&limit)(ready);
         ready.head.options.priority = i32::from(ready.task.sequence() % 3 == 0);
@@ -121,7 +122,8 @@ fn promotion_keeps_the_order_of_a_key() {
 
 #[test]
 fn low_priority_task_of_a_busy_key_is_promoted() {
-    let (mut scheduler, limit) = (scheduler(&[("a", 9)], 0), running("k", 1));
+    let mut scheduler = scheduler(&[("a", 9)], 0);
+    let limit = running("k", 1);
     scheduler.add([1], with(&limit));
     scheduler.wait(MINUTE);
     scheduler.add(2..=40, |ready| {
@@ -144,7 +146,8 @@ fn each_task_is_checked_against_its_own_limit() {
 
 #[test]
 fn key_is_shared_by_tasks_with_different_needs() {
-    let (mut scheduler, limit) = (scheduler(&[("a", 0)], 0), running("k", 1));
+    let mut scheduler = scheduler(&[("a", 0)], 0);
+    let limit = running("k", 1);
     let head = WorkerHead { capacity: 9, abilities: vec!["gpu".into()], ..WorkerHead::default() };
     scheduler.on_worker_read("a", Some(head), &mut Vec::new());
     for (n, needs) in [(1, &["absent"][..]), (2, &["gpu"]), (3, &[]), (4, &["gpu"])] {
@@ -187,7 +190,8 @@ fn isolated_attempt_keeps_the_last_place_of_its_key() {
 
 #[test]
 fn failed_task_frees_its_slot_at_once() {
-    let (mut scheduler, limit) = (scheduler(&[("a", 9)], 0), running("k", 1));
+    let mut scheduler = scheduler(&[("a", 9)], 0);
+    let limit = running("k", 1);
     scheduler.add(1..=2, with(&limit));
     assert_eq!(scheduler.step(), "1a");
     scheduler.delete_assignment(1);
@@ -234,7 +238,8 @@ fn late_start_counts_from_when_the_master_learns_of_it() {
 
 #[test]
 fn assignment_that_never_starts_does_not_count() {
-    let (mut scheduler, limit) = (scheduler_with_offers(), per_minute(1));
+    let mut scheduler = scheduler_with_offers();
+    let limit = per_minute(1);
     scheduler.add(1..=2, with(&limit));
     let (_, worker, rejected) = scheduler.assignments().remove(0);
     let failure = Some(AssignFailure::WindowExists("k".to_owned()));
@@ -278,7 +283,8 @@ fn window_is_stored_with_its_offer_and_deleted_when_idle() {
 
 #[test]
 fn window_record_stays_small_at_a_high_rate() {
-    let (mut scheduler, limit) = (scheduler_with_offers(), per_minute(1_000));
+    let mut scheduler = scheduler_with_offers();
+    let limit = per_minute(1_000);
     let mut writes = Vec::new();
     for n in 1..=500 {
         scheduler.add([n], with(&limit));
@@ -293,7 +299,8 @@ fn window_record_stays_small_at_a_high_rate() {
 
 #[test]
 fn reserved_offers_need_no_write_once_their_reservation_is_stored() {
-    let (mut scheduler, limit) = (scheduler_with_offers(), per_minute(32));
+    let mut scheduler = scheduler_with_offers();
+    let limit = per_minute(32);
     let mut offer = |n, is_answered| {
         scheduler.add([n], with(&limit));
         let Some(Action::Assign { ready, windows, .. }) = scheduler.planned().pop() else {

@@ -10,7 +10,9 @@ impl Scheduler {
     /// Runs the scheduler's planning step without a strategy. Returns the new questions and the new
     /// assignments. Each question lists its eligible workers.
     fn plan_questions(&mut self) -> (Pairs, Pairs) {
-        let (mut out, mut asked, mut assigned) = (Vec::new(), Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut asked = Vec::new();
+        let mut assigned = Vec::new();
         self.plan(None, &mut out);
         for action in out {
             match action {

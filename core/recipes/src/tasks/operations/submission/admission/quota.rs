@@ -139,7 +139,9 @@ impl HardQuota {
     /// Parses the data of a limits znode. Returns `None` if it has no hard limit.
     fn new(owner: &str, limits: &[u8]) -> Option<HardQuota> {
         let limits = Usage::parse(limits, ["countHardLimit", "byteHardLimit"], UNLIMITED);
-        let (owner, share, expires) = (owner.to_owned(), Usage::default(), Instant::now());
+        let owner = owner.to_owned();
+        let share = Usage::default();
+        let expires = Instant::now();
         let is_hard = limits.znodes.min(limits.bytes) < UNLIMITED;
         is_hard.then_some(HardQuota {
             owner,
