@@ -13,11 +13,11 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use pinfold_proto::{Acl, Id, OpCode, Perms};
 use pinfold_state::{Applied, Body, Entry, Op, OpOutcome, Outcome, TreeEventKind};
+use pinfold_system::internal::lock;
 
 use crate::config::Audit;
 use crate::environment::{Environment, date};
 use crate::error::ServerError;
-use crate::lock::lock;
 use crate::message::Submission;
 use crate::security::authentication::user_name;
 
@@ -104,9 +104,10 @@ impl AuditLog {
     pub(crate) fn write(&self, lines: &[AuditLine]) {
         let Some(file) = &self.file else {
             for AuditLine { text, has_failed } in lines {
-                match has_failed {
-                    true => tracing::error!(target: "audit.Slf4jAuditLogger", "{text}"),
-                    false => tracing::info!(target: "audit.Slf4jAuditLogger", "{text}"),
+                if *has_failed {
+                    tracing::error!(target: "audit.Slf4jAuditLogger", "{text}")
+                } else {
+                    tracing::info!(target: "audit.Slf4jAuditLogger", "{text}")
                 }
             }
             return;
@@ -128,9 +129,10 @@ impl AuditLog {
 
 impl Drop for AuditLog {
     fn drop(&mut self) {
-        let stopped = match self.has_started.load(Relaxed) {
-            true => self.server_line("serverStop", "invoked"),
-            false => self.server_line("serverStart", "failure"),
+        let stopped = if self.has_started.load(Relaxed) {
+            self.server_line("serverStop", "invoked")
+        } else {
+            self.server_line("serverStart", "failure")
         };
         self.write(&[stopped]);
     }
@@ -307,9 +309,10 @@ impl Fields {
         self.0.push_str(name);
         self.0.push('=');
         for ch in value.chars() {
-            match ch.is_control() || is_unsafe_to_display(ch) || ch == '\\' {
-                true => self.0.extend(ch.escape_default()),
-                false => self.0.push(ch),
+            if ch.is_control() || is_unsafe_to_display(ch) || ch == '\\' {
+                self.0.extend(ch.escape_default())
+            } else {
+                self.0.push(ch)
             }
         }
     }

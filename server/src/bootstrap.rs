@@ -256,9 +256,10 @@ fn start_consensus(shared: &Shared, log: DiskLog) -> Result<RaftNode<DiskLog>, S
     let seed = shared.environment.random()?;
     let election_ticks = election_ticks as usize;
     let config = NodeConfig { seed, election_ticks, ..NodeConfig::new(shared.id) };
-    let mut consensus = match is_planted(Fault::StaleMembership) {
-        true => RaftNode::with_saved_commit(&config, log)?,
-        false => RaftNode::new(&config, log)?,
+    let mut consensus = if is_planted(Fault::StaleMembership) {
+        RaftNode::with_saved_commit(&config, log)?
+    } else {
+        RaftNode::new(&config, log)?
     };
     if is_planted(Fault::CommitOfOldCopy) {
         consensus.plant_unchecked_commit();

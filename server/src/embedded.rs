@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 
 use pinfold_storage::FaultyFileSystem;
+use pinfold_system::internal::lock;
 use tokio::runtime::{Builder as RuntimeBuilder, Runtime};
 use tokio::sync::watch;
 use tokio::task::unconstrained;
@@ -22,7 +23,6 @@ use crate::config::Config;
 pub use crate::environment::Link;
 use crate::environment::{Controls, Environment};
 use crate::error::ServerError;
-use crate::lock::lock;
 use crate::message::Message;
 use crate::shared::Shared;
 
@@ -132,10 +132,7 @@ impl Builder {
     /// Returns an error if the server cannot start, for example because the address is in use or
     /// the data directory is inaccessible or corrupt.
     pub fn start(mut self) -> Result<Server, ServerError> {
-        let temporary = match self.has_data_dir {
-            true => None,
-            false => Some(Temporary::new()?),
-        };
+        let temporary = if self.has_data_dir { None } else { Some(Temporary::new()?) };
         if let Some(Temporary(path)) = &temporary {
             self.config.data_dir = path.clone();
             // Keep the log in the temporary directory too. Deleting the directory then also deletes
@@ -276,9 +273,10 @@ impl Server {
         };
         let shared = bootstrap.shared.clone();
         let http = bootstrap.http.clone();
-        let address = match shared.config.listen.is_empty() {
-            true => shared.config.tls.listen.clone().unwrap_or_default(),
-            false => shared.config.listen.clone(),
+        let address = if shared.config.listen.is_empty() {
+            shared.config.tls.listen.clone().unwrap_or_default()
+        } else {
+            shared.config.listen.clone()
         };
         let recovered = if shared.config.ensemble.has_peers() {
             // The caller may be inside another runtime, where `block_on` panics.

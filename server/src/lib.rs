@@ -78,7 +78,6 @@ pub mod embedded;
 pub mod environment;
 mod error;
 mod listener;
-mod lock;
 #[doc(hidden)] // Only exported for the offline commands of the `pinfold` program.
 pub mod log_store;
 mod message;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use pinfold_proto::{Configuration, Member};
 use pinfold_replication::{NodeId, Role};
 use pinfold_state::StateMachine;
+use pinfold_system::internal::{ignore_poison, lock};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
@@ -18,7 +19,6 @@ use crate::connection::{
     Backlog, CommitNotices, Connections, DataLimit, Lease, Reads, RequestMemory,
 };
 use crate::environment::{Environment, ServerClock};
-use crate::lock::lock;
 use crate::message::Message;
 use crate::security::Security;
 use crate::statistics::Statistics;
@@ -146,12 +146,12 @@ impl Shared {
     /// Locks the state for reading. If the caller registers a watch while holding the lock, the
     /// watch cannot miss a later change.
     pub(crate) fn state(&self) -> RwLockReadGuard<'_, StateMachine> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        ignore_poison(self.state.read())
     }
 
     /// Locks the state for writing. Only the pipeline may call this while the server is running.
     pub(crate) fn state_mut(&self) -> RwLockWriteGuard<'_, StateMachine> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        ignore_poison(self.state.write())
     }
 
     /// Returns the context needed to serve reads.
@@ -227,9 +227,10 @@ impl Shared {
 
     /// Returns the configured membership, or the replicated one if `reconfigEnabled` is set.
     pub(crate) fn listed(&self) -> Configuration {
-        match self.config.reconfig_enabled {
-            true => self.recorded(),
-            false => self.config.ensemble.configuration(),
+        if self.config.reconfig_enabled {
+            self.recorded()
+        } else {
+            self.config.ensemble.configuration()
         }
     }
 
@@ -258,9 +259,10 @@ impl Shared {
     /// Stops serving writes, and switches to read-only mode if that is enabled. Returns `false` if
     /// the server was not serving writes.
     pub(crate) fn stop_serving(&self) -> bool {
-        let next = match self.config.read_only && self.config.is_distributed() {
-            true => Service::ReadOnly,
-            false => Service::Unavailable,
+        let next = if self.config.read_only && self.config.is_distributed() {
+            Service::ReadOnly
+        } else {
+            Service::Unavailable
         };
         let mut service = lock(&self.service);
         if next == Service::ReadOnly && *service != next {

@@ -174,9 +174,10 @@ impl Statistics {
     /// Records the latency of a request that went through the pipeline.
     pub(crate) fn record_response(&self, is_write: bool, took: Duration) {
         self.latency.add(took.as_millis() as u64);
-        match is_write {
-            true => self.writes.add_durations(took, 1),
-            false => self.reads.add_durations(took, 1),
+        if is_write {
+            self.writes.add_durations(took, 1)
+        } else {
+            self.reads.add_durations(took, 1)
         }
     }
 

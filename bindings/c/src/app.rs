@@ -3,7 +3,7 @@
 use crate::argconv::{CAppOptions, CAppOptionsOut, CSubmitOptions, CText, CTexts, UserData, texts};
 use crate::attempt::{self, Handler};
 use crate::callbacks::StateListener;
-use crate::dispatch::{flush_batches, lock, timeout};
+use crate::dispatch::{flush_batches, timeout};
 use crate::failure::{Failure, INVALID_STATE, WOULD_DEADLOCK, guard};
 use crate::generated::options::pinfold_client_options_t;
 use crate::job::Job;
@@ -18,6 +18,7 @@ use crate::signals::BlockedSignals;
 use nix::sys::signal::SigSet;
 use pinfold_glue::Options;
 use pinfold_glue::app::{self as glue, Handlers, Output, TaskOptions};
+use pinfold_system::internal::lock;
 use serde_json::Value;
 use std::cell::Cell;
 use std::collections::BTreeMap;

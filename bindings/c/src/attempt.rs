@@ -1,7 +1,7 @@
 //! Calls an App's handlers, and provides the functions that they call.
 
 use crate::argconv::{CText, UserData};
-use crate::dispatch::{lock, timeout};
+use crate::dispatch::timeout;
 use crate::exceptions;
 use crate::failure::{Failure, OK, TASK_FAILED, guard, guard_or, take_last_error};
 use crate::json::{Access, Json, kind};
@@ -10,6 +10,7 @@ use crate::registry::{self, HandleType};
 use crate::signals::BlockedSignals;
 use nix::sys::signal::SigSet;
 use pinfold_glue::app::{self as glue, AttemptError, Output};
+use pinfold_system::internal::lock;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::ffi::c_void;

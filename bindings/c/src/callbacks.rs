@@ -285,9 +285,10 @@ impl Armed {
             Armed::Recipe(listener) => listener.function().is_none(),
             Armed::Nothing | Armed::Removal(_) | Armed::PathRemoval | Armed::Ending(_) => false,
         };
-        match missing {
-            true => Err(Failure::argument("the watcher's or listener's callback is NULL".into())),
-            false => Ok(()),
+        if missing {
+            Err(Failure::argument("the watcher's or listener's callback is NULL".into()))
+        } else {
+            Ok(())
         }
     }
 }
@@ -470,9 +471,10 @@ impl Tables {
     /// Returns the listener for a recipe event, and unregisters it if this is the recipe's last
     /// event.
     pub(crate) fn listener(&mut self, recipe: u64, is_last: bool) -> Option<Arc<Listener>> {
-        let listener = match is_last {
-            true => self.listeners.remove(&recipe),
-            false => self.listeners.get(&recipe).cloned(),
+        let listener = if is_last {
+            self.listeners.remove(&recipe)
+        } else {
+            self.listeners.get(&recipe).cloned()
         };
         listener.inspect(|_| self.running = Some(recipe))
     }

@@ -20,6 +20,7 @@ use crate::registry::{self, HandleType};
 use crate::reply::{Reply, store_reply, with_reply_handle};
 use crate::thread_state::thread_state;
 use pinfold_glue::{self as glue, Item, Op, RecipeEvent, RecipeEventKind, Value};
+use pinfold_system::internal::{ignore_poison, lock};
 use rustc_hash::FxHashMap;
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -27,7 +28,7 @@ use std::mem::MaybeUninit;
 use std::ptr::without_provenance_mut;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, TryLockError};
 use std::time::{Duration, Instant};
 
 /// The maximum number of items to take from the inbox at once. Taking items in batches means that
@@ -119,12 +120,6 @@ fn is_delaying_loss() -> bool {
 
 fn is_loss(item: &Item) -> bool {
     matches!(item, Item::Recipe { event, .. } if event.kind.is_loss())
-}
-
-/// Locks `mutex` and ignores poisoning. This is safe because a panic in this crate never leaves the
-/// guarded data partially updated.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Client {
@@ -485,13 +480,14 @@ impl Client {
 
     /// Returns an error unless the client is in poll mode.
     pub(crate) fn require_poll_mode(&self) -> Result<(), Failure> {
-        match self.is_polled {
-            true => Ok(()),
-            false => Err(Failure::new(
+        if self.is_polled {
+            Ok(())
+        } else {
+            Err(Failure::new(
                 INVALID_ARGUMENT,
                 "the client is in thread mode; \
                  open it with PINFOLD_CALLBACKS_POLL to poll it",
-            )),
+            ))
         }
     }
 
@@ -533,7 +529,7 @@ impl Client {
         }
         let mut is_drained = lock(&self.is_drained);
         while !*is_drained {
-            is_drained = self.drained.wait(is_drained).unwrap_or_else(PoisonError::into_inner);
+            is_drained = ignore_poison(self.drained.wait(is_drained));
         }
     }
 }
@@ -552,9 +548,10 @@ pub(crate) fn submit<T: Into<Op>>(
         let op = op.with_watcher(armed.watcher_id());
         let ticket = client.register(Some(completion), armed)?;
         // Requests from callbacks are batched until `deliver` or `flush_batches` flushes them.
-        let submitted = match client.is_in_callback() {
-            true => client.glue.submit_in_turn(ticket, op),
-            false => client.glue.submit_as(ticket, op),
+        let submitted = if client.is_in_callback() {
+            client.glue.submit_in_turn(ticket, op)
+        } else {
+            client.glue.submit_as(ticket, op)
         };
         submitted.map_err(|error| {
             // The caller receives this error as the return status. Unregister the reply callback,
@@ -648,12 +645,11 @@ pub extern "C" fn pinfold_client_cancel(
 ) -> pinfold_status_t {
     guard(|| {
         let client = registry::get::<Client>(client)?;
-        match client.glue.cancel(ticket) {
-            true => Ok(()),
-            false => {
-                let text = format!("no pending recipe operation has ticket {ticket}");
-                Err(Failure::argument(text))
-            }
+        if client.glue.cancel(ticket) {
+            Ok(())
+        } else {
+            let text = format!("no pending recipe operation has ticket {ticket}");
+            Err(Failure::argument(text))
         }
     })
 }
@@ -670,9 +666,12 @@ pub extern "C" fn pinfold_client_cancel(
 /// Errors: `PINFOLD_ERR_INVALID_STATE` if no callback is running on this thread.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_callback_failed(reason: CText) -> pinfold_status_t {
-    guard(|| match exceptions::fail(reason.lossy("reason")?) {
-        true => Ok(()),
-        false => Err(Failure::new(INVALID_STATE, "no callback is running on this thread")),
+    guard(|| {
+        if exceptions::fail(reason.lossy("reason")?) {
+            Ok(())
+        } else {
+            Err(Failure::new(INVALID_STATE, "no callback is running on this thread"))
+        }
     })
 }
 

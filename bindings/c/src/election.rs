@@ -1,7 +1,7 @@
 //! Functions that run a leader's work on the calling thread, in one term after another.
 
 use crate::argconv::{CElectionOptions, CText, SizeLimit};
-use crate::dispatch::{Client, flush_batches, lock, query_client, timeout};
+use crate::dispatch::{Client, flush_batches, query_client, timeout};
 use crate::exceptions;
 use crate::failure::{
     Failure, OK, TIMEOUT, WOULD_DEADLOCK, c_string, guard, guard_or, take_last_error,
@@ -9,6 +9,7 @@ use crate::failure::{
 use crate::kinds::{pinfold_client_t, pinfold_lead_fn, pinfold_status_t, pinfold_term_t};
 use crate::registry;
 use pinfold_glue::{self as glue, Field, Op, StopSignals, Value};
+use pinfold_system::internal::lock;
 use std::ffi::c_void;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};

@@ -59,11 +59,10 @@ impl Failure {
     /// Reports an error that cannot be returned to a caller. The error is logged if the application
     /// has a log callback, and printed to standard error otherwise.
     pub(crate) fn report(&self) {
-        match HAS_LOG_LISTENER.load(Ordering::Relaxed) {
-            true => {
-                tracing::error!(target: "pinfold_callbacks", "{}", self.message.to_string_lossy())
-            }
-            false => self.print(),
+        if HAS_LOG_LISTENER.load(Ordering::Relaxed) {
+            tracing::error!(target: "pinfold_callbacks", "{}", self.message.to_string_lossy())
+        } else {
+            self.print()
         }
     }
 

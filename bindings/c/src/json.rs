@@ -9,13 +9,14 @@ use crate::job::Job;
 use crate::kinds::{pinfold_job_t, pinfold_json_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
 use pinfold_glue::app::{self, Binary, Output};
+use pinfold_system::internal::lock;
 use rustc_hash::FxHashMap;
 use serde_json::{Map, Number, Value, json};
 use std::collections::BTreeMap;
 use std::ffi::c_char;
 use std::mem::MaybeUninit;
 use std::ptr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The maximum depth of a JSON pointer, which matches the parser's limit. Values are encoded and
 /// dropped recursively, so unlimited nesting could overflow the stack.
@@ -150,7 +151,7 @@ impl Json {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -1,7 +1,9 @@
 //! Lets a thread wait until another thread has dropped a value.
 
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
+
+use pinfold_system::internal::{ignore_poison, lock};
 
 /// A signal that is set once. It is built on a `Condvar`, because a channel does not survive a fork
 /// on macOS.
@@ -22,15 +24,15 @@ impl Latch {
 
     /// Blocks until the latch is open. Returns `false` if `timeout` elapses first.
     pub(crate) fn wait(&self, timeout: Duration) -> bool {
-        let is_open = self.is_open.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_open = lock(&self.is_open);
         let waited = self.opened.wait_timeout_while(is_open, timeout, |is_open| !*is_open);
-        *waited.unwrap_or_else(PoisonError::into_inner).0
+        *ignore_poison(waited).0
     }
 }
 
 impl Drop for Opener {
     fn drop(&mut self) {
-        *self.0.is_open.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *lock(&self.0.is_open) = true;
         self.0.opened.notify_all();
     }
 }

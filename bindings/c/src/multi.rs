@@ -6,7 +6,8 @@ use crate::kinds::{pinfold_multi_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
 use pinfold_glue::MultiOp;
 use pinfold_glue::enumeration::create_mode;
-use std::sync::{Arc, Mutex, PoisonError};
+use pinfold_system::internal::lock;
+use std::sync::{Arc, Mutex};
 
 /// The state behind a `pinfold_multi_t` handle, which holds the operations added so far.
 #[derive(Default)]
@@ -21,15 +22,12 @@ impl Multi {
     /// Returns a copy of the operations in `multi`.
     pub(crate) fn copies(multi: *const pinfold_multi_t) -> Result<Vec<MultiOp>, Failure> {
         let multi = registry::get::<Multi>(multi)?;
-        Ok(multi.0.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        Ok(lock(&multi.0).clone())
     }
 
     /// Returns a copy of the operations in `multi`, or an empty list if `multi` is NULL.
     pub(crate) fn copies_or_none(multi: *const pinfold_multi_t) -> Result<Vec<MultiOp>, Failure> {
-        match multi.is_null() {
-            true => Ok(Vec::new()),
-            false => Multi::copies(multi),
-        }
+        if multi.is_null() { Ok(Vec::new()) } else { Multi::copies(multi) }
     }
 }
 
@@ -40,7 +38,7 @@ fn add(
     guard(|| {
         let multi = registry::get::<Multi>(multi)?;
         let op = op()?;
-        multi.0.lock().unwrap_or_else(PoisonError::into_inner).push(op);
+        lock(&multi.0).push(op);
         Ok(())
     })
 }

@@ -6,7 +6,8 @@ use crate::failure::{Failure, catch_panic, guard, set_last_error};
 use crate::kinds::{pinfold_multi_read_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
 use pinfold_glue::ReadOp;
-use std::sync::{Arc, Mutex, PoisonError};
+use pinfold_system::internal::lock;
+use std::sync::{Arc, Mutex};
 
 /// The state behind a `pinfold_multi_read_t` handle, which holds the reads added so far.
 #[derive(Default)]
@@ -21,7 +22,7 @@ impl MultiRead {
     /// Returns a copy of the operations in `reads`.
     pub(crate) fn copies(reads: *const pinfold_multi_read_t) -> Result<Vec<ReadOp>, Failure> {
         let reads = registry::get::<MultiRead>(reads)?;
-        Ok(reads.0.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        Ok(lock(&reads.0).clone())
     }
 }
 
@@ -32,7 +33,7 @@ fn add(
     guard(|| {
         let reads = registry::get::<MultiRead>(reads)?;
         let op = op()?;
-        reads.0.lock().unwrap_or_else(PoisonError::into_inner).push(op);
+        lock(&reads.0).push(op);
         Ok(())
     })
 }

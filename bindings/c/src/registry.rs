@@ -9,11 +9,12 @@
 
 use crate::failure::{FORKED, Failure, INVALID_HANDLE};
 use pinfold_glue::Owner;
+use pinfold_system::internal::ignore_poison;
 use rustc_hash::FxHashMap;
 use std::any::Any;
 use std::ptr::without_provenance_mut;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 
 /// An object of any [`HandleType`] type.
 type Object = Arc<dyn Any + Send + Sync>;
@@ -70,7 +71,7 @@ const STEP: usize = 2;
 pub(crate) fn insert<T: HandleType>(object: Arc<T>) -> *mut T::Opaque {
     let table = Table::current();
     let number = NEXT_HANDLE.fetch_add(STEP, Ordering::Relaxed);
-    let mut objects = table.objects.write().unwrap_or_else(PoisonError::into_inner);
+    let mut objects = ignore_poison(table.objects.write());
     objects.insert(number, object);
     without_provenance_mut(number)
 }
@@ -79,7 +80,7 @@ pub(crate) fn insert<T: HandleType>(object: Arc<T>) -> *mut T::Opaque {
 pub(crate) fn get<T: HandleType>(handle: *const T::Opaque) -> Result<Arc<T>, Failure> {
     let number = handle.addr();
     let table = Table::current();
-    let objects = table.objects.read().unwrap_or_else(PoisonError::into_inner);
+    let objects = ignore_poison(table.objects.read());
     let found = objects.get(&number).and_then(downcast);
     found.ok_or_else(|| invalid_handle_error::<T>(table, number))
 }
@@ -91,7 +92,7 @@ pub(crate) fn remove<T: HandleType>(handle: *const T::Opaque) -> Result<Option<A
         return Ok(None);
     }
     let table = Table::current();
-    let mut objects = table.objects.write().unwrap_or_else(PoisonError::into_inner);
+    let mut objects = ignore_poison(table.objects.write());
     let found = objects.get(&number).and_then(downcast);
     if found.is_none() {
         drop(objects);

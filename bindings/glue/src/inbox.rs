@@ -9,10 +9,11 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use pinfold_client::{self as client, Response, SessionState, Sink, WatchEvent};
+use pinfold_system::internal::{ignore_poison, lock};
 use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::sync::Notify;
 
@@ -111,12 +112,6 @@ fn promote(items: &mut [Item], recipes: &FxHashSet<u64>) -> usize {
 /// Returns the instant at which `timeout` elapses, or `None` if that would overflow `Instant`.
 pub(crate) fn deadline_after(timeout: Duration) -> Option<Instant> {
     Instant::now().checked_add(timeout)
-}
-
-/// Locks `mutex`, ignoring poisoning. This crate never panics while it holds one of these locks, so
-/// the data is always consistent.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Inbox {
@@ -411,11 +406,11 @@ impl Inbox {
             let remaining =
                 deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             queue = match remaining {
-                None => self.filled.wait(queue).unwrap_or_else(PoisonError::into_inner),
+                None => ignore_poison(self.filled.wait(queue)),
                 Some(Duration::ZERO) => break,
                 Some(remaining) => {
                     let woken = self.filled.wait_timeout(queue, remaining);
-                    woken.unwrap_or_else(PoisonError::into_inner).0
+                    ignore_poison(woken).0
                 }
             };
         }

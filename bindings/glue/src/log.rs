@@ -10,11 +10,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Write};
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use pinfold_recipes::FAILED_ATTEMPT;
+use pinfold_system::internal::{ignore_poison, lock};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::{Interest, Subscriber, set_global_default};
@@ -148,7 +149,7 @@ impl Log {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     fn push(&self, record: LogRecord) {
@@ -177,7 +178,7 @@ impl Log {
         let state = self.state();
         let is_idle = |state: &mut State| state.records.is_empty() && !state.is_ended;
         let waited = self.filled.wait_timeout_while(state, timeout, is_idle);
-        waited.unwrap_or_else(PoisonError::into_inner).0.records.pop_front()
+        ignore_poison(waited).0.records.pop_front()
     }
 
     /// Spawns a thread that calls `listener` for each record. This replaces any previous listener,
@@ -246,7 +247,7 @@ impl Log {
         let is_idle =
             |state: &mut State| state.listener_generation == generation && state.records.is_empty();
         let waited = self.filled.wait_while(self.state(), is_idle);
-        let mut state = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut state = ignore_poison(waited);
         if state.listener_generation == generation { state.records.pop_front() } else { None }
     }
 
@@ -319,9 +320,10 @@ impl Subscriber for Recorder {
 fn escape_controls(message: &str) -> String {
     let mut escaped = String::with_capacity(message.len());
     for character in message.chars() {
-        match character.is_control() && !matches!(character, '\n' | '\t') {
-            true => escaped.extend(character.escape_default()),
-            false => escaped.push(character),
+        if character.is_control() && !matches!(character, '\n' | '\t') {
+            escaped.extend(character.escape_default())
+        } else {
+            escaped.push(character)
         }
     }
     escaped

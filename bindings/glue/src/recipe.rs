@@ -30,7 +30,7 @@ use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -39,6 +39,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client as core;
 use pinfold_client::internal::{bind_write, is_stalled};
 use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue, wait_for_safety_margin};
+use pinfold_system::internal::lock;
 use rustc_hash::FxHashMap;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -138,10 +139,6 @@ impl Drop for EndedGuard<'_> {
     fn drop(&mut self) {
         self.recipes.emit_ended(self.recipe, None);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Recipes {
@@ -345,10 +342,7 @@ impl Recipes {
             // Report the recipe as ended even after a failure or timeout. Closing the session
             // cleans up whatever is left.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
-            match is_hold {
-                true => self.services.mark_ended(recipe),
-                false => self.emit_ended(recipe, None),
-            }
+            if is_hold { self.services.mark_ended(recipe) } else { self.emit_ended(recipe, None) }
         });
         // An aborted `claim` operation may also have taken a task that only this session can return
         // without using an attempt.
@@ -496,9 +490,10 @@ impl Recipes {
     }
 
     fn emit(&self, recipe: u64, event: RecipeEvent) {
-        match event.kind.is_loss() {
-            true => self.inbox.push_loss(recipe, event),
-            false => self.inbox.push(Item::Recipe { recipe, event }),
+        if event.kind.is_loss() {
+            self.inbox.push_loss(recipe, event)
+        } else {
+            self.inbox.push(Item::Recipe { recipe, event })
         }
     }
 

@@ -3,10 +3,12 @@
 //! An application thread must wait on a `Condvar`, as it does here, and not on a standard channel.
 //! A channel parks the thread, which on macOS uses a semaphore that does not survive a fork.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use crate::inbox::{deadline_after, lock};
+use pinfold_system::internal::{ignore_poison, lock};
+
+use crate::inbox::deadline_after;
 use crate::{Error, Value};
 
 pub(crate) struct Slot<T = Value> {
@@ -75,7 +77,7 @@ impl<T> Slot<T> {
                 return state;
             }
             let Some(deadline) = deadline else {
-                state = self.ready.wait(state).unwrap_or_else(PoisonError::into_inner);
+                state = ignore_poison(self.ready.wait(state));
                 continue;
             };
             let now = Instant::now();
@@ -84,7 +86,7 @@ impl<T> Slot<T> {
                 return state;
             }
             let woken = self.ready.wait_timeout(state, deadline - now);
-            state = woken.unwrap_or_else(PoisonError::into_inner).0;
+            state = ignore_poison(woken).0;
         }
     }
 }

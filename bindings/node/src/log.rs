@@ -3,12 +3,13 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use napi::bindgen_prelude::Function;
 use napi_derive::napi;
 use pinfold_glue::{Log, LogRecord, Waker};
+use pinfold_system::internal::lock;
 
 use crate::client::js_notifier;
 
@@ -31,10 +32,6 @@ struct Listener {
 #[napi]
 pub struct NativeLog {
     listener: Arc<Listener>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Creates a log subscription. It receives records once `set_level` has been called.

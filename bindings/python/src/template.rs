@@ -2,10 +2,11 @@
 //!
 //! A mistake in a definition raises `ValueError`.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use pinfold_glue::app::Error;
 use pinfold_glue::template::{self, Dialect};
+use pinfold_system::internal::lock;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
@@ -92,7 +93,7 @@ pub(crate) struct CallReceipts(Mutex<template::SubmitOnce>);
 
 impl CallReceipts {
     fn inner(&self) -> MutexGuard<'_, template::SubmitOnce> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -126,9 +126,10 @@ impl Client {
 
     /// Returns the shared state of the session that this handle currently uses.
     fn shared(&self) -> Cow<'_, Arc<Shared>> {
-        match self.auto_renew && self.shared.lifecycle.is_superseded() {
-            true => Cow::Owned(self.chain.latest()),
-            false => Cow::Borrowed(&self.shared),
+        if self.auto_renew && self.shared.lifecycle.is_superseded() {
+            Cow::Owned(self.chain.latest())
+        } else {
+            Cow::Borrowed(&self.shared)
         }
     }
 

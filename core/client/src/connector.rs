@@ -6,11 +6,13 @@ mod system_roots;
 mod tls_connection;
 mod verifier;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
+
+use pinfold_system::internal::lock;
 
 use crate::hosts::address::host_and_zone;
 use crate::{Error, ErrorKind, Tls, Verify};
@@ -124,8 +126,4 @@ impl Inner {
         *current = built;
         Ok(())
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -472,10 +472,7 @@ fn check_create(text: &str, mode: CreateMode, ttl_ms: i64) -> Result<(), Error> 
     if let Some(message) = ttl_error {
         return Err(Error::new(ErrorCode::BadArguments, message).with_path(text));
     }
-    match mode.is_sequential() {
-        true => check_prefix(text),
-        false => check_path(text),
-    }
+    if mode.is_sequential() { check_prefix(text) } else { check_path(text) }
 }
 
 fn check_prefix(text: &str) -> Result<(), Error> {

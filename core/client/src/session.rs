@@ -404,9 +404,10 @@ impl Session {
                 // The server already dropped this session's watches when the connection ended. To
                 // complete the removal, we only need to keep the client from restoring the removed
                 // watches.
-                pending.local = Some(match self.remove(removal) {
-                    true => Ok(Response::Done),
-                    false => Err(pending.add_path(Error::protocol(ErrorCode::NoWatcher))),
+                pending.local = Some(if self.remove(removal) {
+                    Ok(Response::Done)
+                } else {
+                    Err(pending.add_path(Error::protocol(ErrorCode::NoWatcher)))
                 });
             }
             let can_retry = state.is_none() && !lost_credentials && index >= first_retry;

@@ -15,8 +15,9 @@ mod task;
 
 use std::any::Any;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::watches::WatchKey;
@@ -88,7 +89,7 @@ impl Shared {
 
     /// Returns the session's value of type `T`, which is created on first use.
     pub(crate) fn local<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
-        let mut locals = self.locals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locals = lock(&self.locals);
         let found = locals.iter().find(|local| local.is::<T>());
         found.and_then(|local| Arc::clone(local).downcast().ok()).unwrap_or_else(|| {
             let local = Arc::<T>::default();

@@ -255,10 +255,8 @@ pub(crate) enum Transport {
 
 impl Transport {
     async fn ready(&self, for_writing: bool) -> io::Result<bool> {
-        let interest = match for_writing {
-            true => Interest::READABLE | Interest::WRITABLE,
-            false => Interest::READABLE,
-        };
+        let interest =
+            if for_writing { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
         match self {
             Transport::Tcp(socket) => Ok(socket.ready(interest).await?.is_readable()),
             Transport::Simulated(socket) => socket.ready(for_writing).await,

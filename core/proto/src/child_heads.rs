@@ -60,9 +60,10 @@ impl HeadRange {
 
     /// Returns the part of a child's data that a page contains.
     pub fn head_of<'a>(&self, data: &'a [u8]) -> &'a [u8] {
-        match usize::try_from(self.whole_bytes).is_ok_and(|whole| data.len() <= whole) {
-            true => data,
-            false => data.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default(),
+        if usize::try_from(self.whole_bytes).is_ok_and(|whole| data.len() <= whole) {
+            data
+        } else {
+            data.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default()
         }
     }
 }

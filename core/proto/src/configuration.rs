@@ -130,9 +130,10 @@ impl Member {
         if host.is_empty() || parts.next().is_some() {
             return Err(SYNTAX_ERROR.to_owned());
         }
-        self.host = match self.host.is_empty() {
-            true => host.to_owned(),
-            false => format!("{}:{}|{host}", self.peer_address(), self.election_port),
+        self.host = if self.host.is_empty() {
+            host.to_owned()
+        } else {
+            format!("{}:{}|{host}", self.peer_address(), self.election_port)
         };
         self.peer_port = peer_port;
         self.election_port = election_port;
@@ -235,10 +236,7 @@ fn client_address(text: &str) -> Option<String> {
 }
 
 fn join_host_port(host: &str, port: u16) -> String {
-    match host.contains(':') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
-    }
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 #[cfg(test)]

@@ -248,9 +248,10 @@ impl<L: LogStore> RaftNode<L> {
             let change = translate::change_from_entry(&entry).map_err(|error| self.fatal(error))?;
             // After a restart, we replay membership changes that the saved membership already
             // includes. Don't apply those changes a second time.
-            let membership = match index > self.membership_index {
-                true => Some(self.apply_membership_change(index, &change)?),
-                false => None,
+            let membership = if index > self.membership_index {
+                Some(self.apply_membership_change(index, &change)?)
+            } else {
+                None
             };
             out.push(Committed { index, term, data: change.data, membership });
         }

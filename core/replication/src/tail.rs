@@ -14,6 +14,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use pinfold_system::internal::lock;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
 
@@ -54,12 +55,12 @@ impl<L: LogStore> Tail<L> {
 
     /// Returns `true` if a read issued by `raft` has failed.
     pub(crate) fn has_failed(&self) -> bool {
-        self.read_error.lock().unwrap_or_else(std::sync::PoisonError::into_inner).is_some()
+        lock(&self.read_error).is_some()
     }
 
     /// Takes the error from a failed read that `raft` issued, if there is one.
     pub(crate) fn take_failure(&self) -> Option<StoreError> {
-        self.read_error.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take()
+        lock(&self.read_error).take()
     }
 
     /// Appends entries to the store and the cache. The entries are not durable until the store is
@@ -204,8 +205,7 @@ impl<L: LogStore> raft::Storage for Tail<L> {
             return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
         }
         Ok(found.unwrap_or_else(|error| {
-            *self.read_error.lock().unwrap_or_else(std::sync::PoisonError::into_inner) =
-                Some(error);
+            *lock(&self.read_error) = Some(error);
             Vec::new()
         }))
     }

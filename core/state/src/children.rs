@@ -124,9 +124,10 @@ impl Children {
         // first child many times in a row.
         let index = if *first.first == *path { 0 } else { self.chunk_of(path) };
         let chunk = &mut self.chunks[index];
-        let found = match *chunk.first == *path {
-            true => Ok(0),
-            false => chunk.paths.binary_search_by(|existing| (**existing).cmp(path)),
+        let found = if *chunk.first == *path {
+            Ok(0)
+        } else {
+            chunk.paths.binary_search_by(|existing| (**existing).cmp(path))
         };
         let Ok(at) = found else { return false };
         let paths = Arc::make_mut(&mut chunk.paths);

@@ -151,10 +151,7 @@ pub(crate) fn metadata_delta(path: &str, old: &Metadata, new: &Node) -> u64 {
 }
 
 fn metadata_hash_delta(path: Mixer, old: &Metadata, new: &Metadata) -> u64 {
-    match old == new {
-        true => 0,
-        false => metadata_hash(path, new).wrapping_sub(metadata_hash(path, old)),
-    }
+    if old == new { 0 } else { metadata_hash(path, new).wrapping_sub(metadata_hash(path, old)) }
 }
 
 /// Returns the hash of an open session.

@@ -218,9 +218,10 @@ impl StateMachine {
                 let password = *password;
                 let timeout_ms = *timeout_ms;
                 let session = Session { password, timeout_ms, attachment: 0 };
-                match self.sessions.open(entry.session_id, session) {
-                    true => Outcome::SessionOpened,
-                    false => Outcome::Failed(ErrorCode::RuntimeInconsistency),
+                if self.sessions.open(entry.session_id, session) {
+                    Outcome::SessionOpened
+                } else {
+                    Outcome::Failed(ErrorCode::RuntimeInconsistency)
                 }
             }
             Body::CloseSession => self.close_session(&mut write),

@@ -79,9 +79,10 @@ impl Quotas {
     pub(crate) fn track(&mut self, path: &str, exists: bool) {
         let Some(owner) = quota_root(path, LIMITS) else { return };
         self.recharge(owner, |quotas| {
-            match exists {
-                true => quotas.owners.insert(owner.into()),
-                false => quotas.owners.remove(owner),
+            if exists {
+                quotas.owners.insert(owner.into())
+            } else {
+                quotas.owners.remove(owner)
             };
         });
     }

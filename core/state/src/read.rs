@@ -27,10 +27,7 @@ impl StateMachine {
 
     fn readable(&self, path: &str, perms: i32, ids: &[Id]) -> Result<&Node, ErrorCode> {
         let node = self.node_at(path).ok_or(ErrorCode::NoNode)?;
-        match acl::allows(&node.acl, perms, ids) {
-            true => Ok(node),
-            false => Err(ErrorCode::NoAuth),
-        }
+        if acl::allows(&node.acl, perms, ids) { Ok(node) } else { Err(ErrorCode::NoAuth) }
     }
 
     /// Returns a znode's data and stat.

@@ -67,9 +67,10 @@ impl StateMachine {
         let acl = self.acls.resolve(params.acl, write.auth)?;
         let parent = self.node(parent_path)?;
         check_permission(parent, Perms::CREATE, write)?;
-        let path: ArcStr = match sequential {
-            true => parent.sequential_path(params.path).into(),
-            false => params.path.into(),
+        let path: ArcStr = if sequential {
+            parent.sequential_path(params.path).into()
+        } else {
+            params.path.into()
         };
         paths::validate(&path).map_err(|_| ErrorCode::BadArguments)?;
         if self.tree.get(&path).is_some() {
@@ -298,10 +299,7 @@ fn parent_of(path: &str) -> Result<&str, ErrorCode> {
 }
 
 fn check_permission(node: &Node, perms: i32, write: &Write<'_>) -> Result<(), ErrorCode> {
-    match acl::allows(&node.acl, perms, write.auth) {
-        true => Ok(()),
-        false => Err(ErrorCode::NoAuth),
-    }
+    if acl::allows(&node.acl, perms, write.auth) { Ok(()) } else { Err(ErrorCode::NoAuth) }
 }
 
 /// Checks the expected version and returns the next version. The value -1 is skipped because it

@@ -8,13 +8,15 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
 
 use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::{Errno, retry_on_intr};
+
+use pinfold_system::internal::lock;
 
 use crate::filesystem::{File, FileStatus, FileSystem, Lock};
 use crate::syncer::{Syncer, sync};
@@ -72,9 +74,10 @@ impl FileSystem for OsFileSystem {
     }
 
     fn discard(&self, path: &Path) -> io::Result<()> {
-        match fs::symlink_metadata(path)?.is_dir() {
-            true => fs::remove_dir(path),
-            false => fs::remove_file(path),
+        if fs::symlink_metadata(path)?.is_dir() {
+            fs::remove_dir(path)
+        } else {
+            fs::remove_file(path)
         }
     }
 
@@ -182,13 +185,13 @@ impl File for OsFile {
 
     fn truncate(&self, size: u64) -> io::Result<()> {
         // A truncated file is rarely written again, so stop its sync thread.
-        let syncer = self.syncer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let syncer = lock(&self.syncer).take();
         syncer.and_then(|mut syncer| syncer.wait()).transpose()?;
         self.file.set_len(size)
     }
 
     fn begin_sync(&self) {
-        let mut syncer = self.syncer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut syncer = lock(&self.syncer);
         if syncer.is_none() {
             // If the thread cannot be spawned, `sync` does the work on the calling thread.
             *syncer = Syncer::new(self.file.clone()).ok();
@@ -199,13 +202,13 @@ impl File for OsFile {
     }
 
     fn poll_sync(&self, context: &mut Context<'_>) -> Poll<io::Result<Duration>> {
-        let mut syncer = self.syncer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut syncer = lock(&self.syncer);
         let background = syncer.as_mut().and_then(|syncer| syncer.poll(context));
         background.unwrap_or_else(|| Poll::Ready(sync(&self.file)))
     }
 
     fn sync(&self) -> io::Result<Duration> {
-        let mut syncer = self.syncer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut syncer = lock(&self.syncer);
         match syncer.as_mut().and_then(Syncer::wait) {
             Some(Ok(elapsed)) if !self.is_dirty.load(Ordering::Relaxed) => Ok(elapsed),
             Some(Err(error)) => Err(error),
@@ -219,7 +222,7 @@ impl File for OsFile {
 /// Only one file is processed at a time, because many files are deleted together after a snapshot.
 fn reclaim_space(file: &fs::File, mut size: u64) {
     static RECLAIM_LOCK: Mutex<()> = Mutex::new(());
-    let _guard = RECLAIM_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+    let _guard = lock(&RECLAIM_LOCK);
     while size > RECLAIM_STEP_BYTES {
         size -= RECLAIM_STEP_BYTES;
         if file.set_len(size).is_err() {

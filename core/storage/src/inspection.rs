@@ -234,13 +234,14 @@ impl Inspection {
     pub fn snapshot(&self, id: SnapshotId) -> Result<SnapshotReader> {
         let path = self.snapshot_path(id);
         let reader = SnapshotReader::open(&*self.fs, &path).map_err(Error::missing_as_damage)?;
-        match reader.id() == id && reader.cluster() == self.identity.cluster {
-            true => Ok(reader),
-            false => Err(Error::corrupt(
+        if reader.id() == id && reader.cluster() == self.identity.cluster {
+            Ok(reader)
+        } else {
+            Err(Error::corrupt(
                 &path,
                 8,
                 "the snapshot belongs to another data directory or was renamed",
-            )),
+            ))
         }
     }
 

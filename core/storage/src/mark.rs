@@ -13,9 +13,10 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::{Buf, BufMut};
+use pinfold_system::internal::lock;
 
 use crate::datadir::{overwritten, sync_parents};
 use crate::error::{Context, Error, Result};
@@ -211,10 +212,6 @@ fn read_slots(fs: &dyn FileSystem, dir: &Path) -> Result<[Option<Marked>; 2]> {
 
 fn unreadable(dir: &Path) -> Error {
     Error::corrupt(&dir.join(MARK_FILE), 0, "the sync mark is unreadable")
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -161,9 +161,10 @@ fn repair_last_segment(segment: &mut Segment, bytes: &Bytes, durable: u32) -> Re
     }
     // Remove any leftover bytes, so that they cannot be mistaken for a record after the next
     // append.
-    match is_clean {
-        true => segment.file.sync().context("sync", &segment.path).map(drop),
-        false => segment.truncate(segment.end),
+    if is_clean {
+        segment.file.sync().context("sync", &segment.path).map(drop)
+    } else {
+        segment.truncate(segment.end)
     }
 }
 

@@ -18,11 +18,12 @@ mod compression;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use pinfold_system::internal::lock;
 
 use crate::datadir::Quarantine;
 use crate::error::{Context, Error, Result};
@@ -239,7 +240,7 @@ impl SnapshotStore {
     }
 
     fn pins(&self) -> MutexGuard<'_, Vec<SnapshotId>> {
-        self.pins.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.pins)
     }
 }
 
@@ -285,13 +286,14 @@ impl SnapshotStore {
     /// Returns the same errors as [`SnapshotStore::open_checked`].
     pub fn open_unchecked(&self, id: SnapshotId) -> Result<SnapshotReader> {
         let reader = SnapshotReader::open(&*self.fs, &self.dir.join(id.name()))?;
-        match reader.id == id && reader.cluster == self.cluster {
-            true => Ok(reader),
-            false => Err(Error::corrupt(
+        if reader.id == id && reader.cluster == self.cluster {
+            Ok(reader)
+        } else {
+            Err(Error::corrupt(
                 &reader.path,
                 8,
                 "the snapshot belongs to another data directory or was renamed",
-            )),
+            ))
         }
     }
 }

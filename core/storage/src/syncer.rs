@@ -3,10 +3,12 @@
 use std::fs::File;
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use pinfold_system::internal::lock;
 
 /// Syncs the data of `file` and returns how long the sync took.
 pub(crate) fn sync(file: &File) -> io::Result<Duration> {
@@ -34,7 +36,7 @@ impl Syncer {
         let waiting = waker.clone();
         let work = move || {
             while request_rx.recv().is_ok() && result_tx.send(sync(&file)).is_ok() {
-                let waker = waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+                let waker = lock(&waiting).take();
                 waker.into_iter().for_each(Waker::wake);
             }
         };
@@ -63,7 +65,7 @@ impl Syncer {
         if !self.is_busy {
             return None;
         }
-        *self.waker.lock().unwrap_or_else(PoisonError::into_inner) = Some(context.waker().clone());
+        *lock(&self.waker) = Some(context.waker().clone());
         let result = match self.results.try_recv() {
             Err(TryRecvError::Empty) => return Some(Poll::Pending),
             received => received.unwrap_or_else(|_| Err(exited())),

@@ -4,13 +4,14 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Mutex, MutexGuard, Once};
 
 use nix::sys::signal::{
     SaFlags, SigAction, SigHandler, SigSet, SigmaskHow, Signal, kill, sigaction,
 };
 use nix::unistd::Pid;
 
+use crate::internal::lock;
 use crate::posix::signal_handler;
 
 const SIGNALS: [Signal; 2] = [Signal::SIGTERM, Signal::SIGINT];
@@ -35,7 +36,7 @@ struct Catchers {
 
 impl Catchers {
     fn lock() -> MutexGuard<'static, Catchers> {
-        CATCHERS.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&CATCHERS)
     }
 
     fn restore_actions(&mut self) {

@@ -76,10 +76,8 @@ impl<'a> Runner<'a> {
     fn step(&mut self, step: &Step) -> Result<(), String> {
         match step {
             Step::Open { client, session_timeout_ms, auth, relayed } => {
-                let server = match relayed {
-                    true => self.relay()?.address().to_owned(),
-                    false => self.server.clone(),
-                };
+                let server =
+                    if relayed { self.relay()?.address().to_owned() } else { self.server.clone() };
                 let hosts = server + &self.chroot;
                 self.open(client, &hosts, *session_timeout_ms, auth)
             }

@@ -86,9 +86,10 @@ fn exceptions(out: &mut String) {
     let _ = writeln!(out, "internal fun exceptionOf(failure: Failure): Exception =");
     let _ = writeln!(out, "    when (failure.code) {{");
     for error in API.errors {
-        let constructor = match is_argument_error(error.name) {
-            true => "IllegalArgumentException(failure.message)".to_owned(),
-            false => format!("{}(failure)", exception(error.name)),
+        let constructor = if is_argument_error(error.name) {
+            "IllegalArgumentException(failure.message)".to_owned()
+        } else {
+            format!("{}(failure)", exception(error.name))
         };
         let _ = writeln!(out, "        {} -> {constructor}", error.code);
     }

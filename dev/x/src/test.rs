@@ -97,10 +97,12 @@ pub(crate) fn run(args: Args) -> Result<()> {
     cache::dir()?;
     let dir = tempfile::tempdir()?;
     let runner = Runner { args: &args, dir: dir.path(), started: Instant::now() };
-    let levels: &[&[Stage]] = match args.extended {
-        true => &[EXTENDED],
-        false if args.all || !args.parts.is_empty() => &[BASIC, EXTENDED],
-        false => &[BASIC],
+    let levels: &[&[Stage]] = if args.extended {
+        &[EXTENDED]
+    } else if args.all || !args.parts.is_empty() {
+        &[BASIC, EXTENDED]
+    } else {
+        &[BASIC]
     };
     let stages = levels.iter().copied().flatten();
     let outcomes: Vec<_> = stages.flat_map(|stage| runner.run_stage(stage)).collect();

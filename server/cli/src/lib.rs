@@ -171,9 +171,10 @@ pub fn main() -> ExitCode {
         Command::Backup(backup) => return offline::run_backup(&backup),
         Command::Restore(restore) => return offline::run_restore(&restore),
     };
-    let result = match serve.check_live {
-        true => serve::check_live(&serve),
-        false => serve::run(&serve).map_err(|error| error.to_string()),
+    let result = if serve.check_live {
+        serve::check_live(&serve)
+    } else {
+        serve::run(&serve).map_err(|error| error.to_string())
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -33,9 +33,10 @@ pub(crate) fn is_terminal() -> bool {
 ///
 /// Newlines and tabs are kept, so pass a field that must stay on its line through [`escape::line`].
 pub(crate) fn print(text: &str) -> io::Result<()> {
-    match is_terminal() {
-        true => write_stdout(escape::json_compatible(text).as_bytes()),
-        false => write_stdout(text.as_bytes()),
+    if is_terminal() {
+        write_stdout(escape::json_compatible(text).as_bytes())
+    } else {
+        write_stdout(text.as_bytes())
     }
 }
 
@@ -58,9 +59,10 @@ pub(crate) fn clear_screen() -> io::Result<()> {
 
 /// Prints `message` to standard error, prefixed with the program name.
 pub(crate) fn print_error(message: impl Display) {
-    match is_json_log() {
-        true => drop(write_stderr(logging::json::error_line(&message).as_bytes())),
-        false => print_diagnostic(&format!("pinfold: {message}\n")),
+    if is_json_log() {
+        drop(write_stderr(logging::json::error_line(&message).as_bytes()))
+    } else {
+        print_diagnostic(&format!("pinfold: {message}\n"))
     }
 }
 
@@ -73,9 +75,10 @@ pub(crate) fn print_diagnostic(text: &str) {
 
 /// Copies a program's standard error to ours. The bytes are escaped only for a terminal.
 pub(crate) fn forward_stderr(bytes: &[u8]) -> io::Result<()> {
-    match *STDERR_IS_TERMINAL {
-        true => write_stderr(escape::lines(&String::from_utf8_lossy(bytes)).as_bytes()),
-        false => write_stderr(bytes),
+    if *STDERR_IS_TERMINAL {
+        write_stderr(escape::lines(&String::from_utf8_lossy(bytes)).as_bytes())
+    } else {
+        write_stderr(bytes)
     }
 }
 

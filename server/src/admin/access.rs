@@ -148,9 +148,10 @@ impl Caller {
     fn authorize_administrator(&self, shared: &Shared) -> Result<(), AccessError> {
         let ids = self.authenticate(shared)?;
         let root_acl = shared.state().node_at("/").map(|root| root.acl.clone()).unwrap_or_default();
-        match self.is_administrator(&ids, &root_acl) {
-            true => Ok(()),
-            false => Err(AccessError::NotAuthorized),
+        if self.is_administrator(&ids, &root_acl) {
+            Ok(())
+        } else {
+            Err(AccessError::NotAuthorized)
         }
     }
 
@@ -217,10 +218,7 @@ impl Caller {
             ("digest", credentials) if !credentials.is_empty() => password_ids(shared, credentials),
             _ => Vec::new(),
         };
-        match ids.is_empty() {
-            true => Err(AccessError::NotAuthenticated),
-            false => Ok(ids),
-        }
+        if ids.is_empty() { Err(AccessError::NotAuthenticated) } else { Ok(ids) }
     }
 }
 

@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
+use pinfold_system::internal::lock;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::{Value, json};
 
@@ -16,7 +17,6 @@ use super::access::Access;
 use super::four_letter::{self, READ_ONLY};
 use super::metrics::{self, Scalar};
 use super::process;
-use crate::lock::lock;
 use crate::shared::Shared;
 use crate::statistics::Statistics;
 

@@ -199,10 +199,8 @@ fn configuration(shared: &Shared) -> String {
     let secure = config.tls.listen.as_deref().unwrap_or("");
     let (port, secure) = (port(&config.listen), port(secure));
     let [snapshots, log] = data_directories(config);
-    let (id, membership) = match config.is_distributed() {
-        true => (shared.id, membership(shared)),
-        false => (0, String::new()),
-    };
+    let (id, membership) =
+        if config.is_distributed() { (shared.id, membership(shared)) } else { (0, String::new()) };
     format!(
         "clientPort={port}\nsecureClientPort={secure}\ndataDir={}\ndataDirSize={}\ndataLogDir={}\n\
          dataLogSize={}\ntickTime={}\nmaxClientCnxns={}\nminSessionTimeout={min}\n\

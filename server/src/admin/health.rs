@@ -19,11 +19,10 @@ const STALL_LOG_INTERVAL_MS: i64 = 10_000;
 /// restarted.
 pub(super) fn check_live(shared: &Shared) -> Result<(), String> {
     let stalled_for = shared.since_heartbeat();
-    match stalled_for < STALL_TIMEOUT {
-        true => Ok(()),
-        false => {
-            Err(format!("the write pipeline has made no progress for {} s", stalled_for.as_secs()))
-        }
+    if stalled_for < STALL_TIMEOUT {
+        Ok(())
+    } else {
+        Err(format!("the write pipeline has made no progress for {} s", stalled_for.as_secs()))
     }
 }
 

@@ -62,12 +62,11 @@ impl Formatter for JacksonFormatter {
 
     fn end_object<W: ?Sized + Write>(&mut self, out: &mut W) -> io::Result<()> {
         self.depth -= 1;
-        match std::mem::take(&mut self.is_empty) {
-            true => out.write_all(b" }"),
-            false => {
-                self.line(out)?;
-                out.write_all(b"}")
-            }
+        if std::mem::take(&mut self.is_empty) {
+            out.write_all(b" }")
+        } else {
+            self.line(out)?;
+            out.write_all(b"}")
         }
     }
 }

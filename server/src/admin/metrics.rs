@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
+use pinfold_system::internal::lock;
+
 use super::{four_letter, process};
 use crate::connection::{DescriptorReserve, PortKind};
-use crate::lock::lock;
 use crate::security::tls::TlsServer;
 use crate::shared::Shared;
 use crate::statistics::{Quantiles, Statistics, Summary, namespace};

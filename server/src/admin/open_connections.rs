@@ -6,10 +6,9 @@
 
 use std::sync::{Arc, Mutex};
 
+use pinfold_system::internal::lock;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-
-use crate::lock::lock;
 
 /// The maximum number of connections per port.
 const MAX_CONNECTIONS: usize = 100;

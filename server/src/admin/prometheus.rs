@@ -10,10 +10,11 @@ mod resources;
 use std::io;
 use std::sync::Arc;
 
+use pinfold_system::internal::lock;
+
 use super::four_letter::READ_ONLY;
 use super::metrics::{self, Value};
 use super::process;
-use crate::lock::lock;
 use crate::shared::Shared;
 use crate::statistics::Quantiles;
 use crate::statistics::exposition::{Exposition, Family};
@@ -57,9 +58,10 @@ impl Exporter {
     pub(super) async fn text(&self, may_see_names: bool) -> io::Result<String> {
         let shared = &*self.shared;
         let queues = self.queues.clone();
-        let mut exposition = match may_see_names {
-            true => shared.environment.offload(move || queues.export()).await?,
-            false => queues.export_without_names(),
+        let mut exposition = if may_see_names {
+            shared.environment.offload(move || queues.export()).await?
+        } else {
+            queues.export_without_names()
         };
         let mode = shared.mode();
         add_monitor_metrics(&mut exposition, shared, mode.unwrap_or_default(), may_see_names);

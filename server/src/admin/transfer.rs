@@ -16,13 +16,13 @@ use hyper::{Method, Request, StatusCode};
 use pinfold_state::prepare_restore;
 use pinfold_state::zookeeper::{snapshot_size, write_snapshot};
 use pinfold_storage::MAX_RECORD_DATA;
+use pinfold_system::internal::lock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::commands::{CommandResponse, Query};
 use super::http::{BINARY, JSON, Reply, reply};
 use super::{body, json};
-use crate::lock::lock;
 use crate::message::Message;
 use crate::shared::Shared;
 
@@ -142,27 +142,19 @@ async fn snapshot(shared: &Shared, query: &Query) -> Result<Reply, HttpError> {
     let sized = environment.offload(move || (snapshot_size(&image), image)).await;
     let (size, image) = sized.map_err(internal_error)?;
     let is_streamed = query.get("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
-    let mut reply = match is_streamed {
-        false => {
-            let _ = shared.pipeline().send(Message::TakeSnapshot);
-            reply(
-                StatusCode::OK,
-                JSON,
-                json::text(&CommandResponse::success("snapshot", Vec::new())),
-            )
-        }
-        true => {
-            let (sender, mut chunks) = mpsc::channel(4);
-            tokio::spawn(async move {
-                // If the client disconnects, the write fails and this task ends.
-                let _ =
-                    environment.offload(move || write_snapshot(&image, BodyWriter(sender))).await;
-            });
-            let frames = stream::poll_fn(move |context| chunks.poll_recv(context));
-            let mut reply = reply(StatusCode::OK, BINARY, "");
-            *reply.body_mut() = StreamBody::new(frames).boxed();
-            reply
-        }
+    let mut reply = if is_streamed {
+        let (sender, mut chunks) = mpsc::channel(4);
+        tokio::spawn(async move {
+            // If the client disconnects, the write fails and this task ends.
+            let _ = environment.offload(move || write_snapshot(&image, BodyWriter(sender))).await;
+        });
+        let frames = stream::poll_fn(move |context| chunks.poll_recv(context));
+        let mut reply = reply(StatusCode::OK, BINARY, "");
+        *reply.body_mut() = StreamBody::new(frames).boxed();
+        reply
+    } else {
+        let _ = shared.pipeline().send(Message::TakeSnapshot);
+        reply(StatusCode::OK, JSON, json::text(&CommandResponse::success("snapshot", Vec::new())))
     };
     for (name, value) in [(LAST_ZXID, zxid), (SIZE, size.to_string())] {
         reply.headers_mut().insert(name, HeaderValue::from_str(&value).map_err(internal_error)?);

@@ -131,9 +131,12 @@ impl Ensemble {
         }
         let path = PathBuf::from(pointer.value);
         let text = text::read(&path).map_err(|source| ServerError::ConfigFile { path, source })?;
-        properties::for_each(&text, pointer.value, |setting| match self.set(setting)? {
-            true => Ok(()),
-            false => Err(setting.invalid("a dynamicConfigFile may only contain server.N lines")),
+        properties::for_each(&text, pointer.value, |setting| {
+            if self.set(setting)? {
+                Ok(())
+            } else {
+                Err(setting.invalid("a dynamicConfigFile may only contain server.N lines"))
+            }
         })
     }
 

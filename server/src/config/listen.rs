@@ -45,9 +45,10 @@ impl Listen {
             Some(host) if host.is_empty() => "127.0.0.1".to_owned(),
             Some(host) => host,
         };
-        match host.contains(':') && !host.starts_with('[') {
-            true => format!("[{host}]:{port}"),
-            false => format!("{host}:{port}"),
+        if host.contains(':') && !host.starts_with('[') {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
         }
     }
 }

@@ -132,11 +132,10 @@ impl PeerTls {
             "sslQuorumReloadCertFiles" => self.tls.reload = setting.strict_bool()?,
             name => {
                 let Some(part) = name.strip_prefix(self.tls.prefix) else { return Ok(false) };
-                return match self.tls.set(&Setting { key: &format!("ssl.{part}"), ..*setting })? {
-                    true => Ok(true),
-                    false => {
-                        Err(Setting { value: HIDDEN, ..*setting }.invalid("unknown TLS setting"))
-                    }
+                return if self.tls.set(&Setting { key: &format!("ssl.{part}"), ..*setting })? {
+                    Ok(true)
+                } else {
+                    Err(Setting { value: HIDDEN, ..*setting }.invalid("unknown TLS setting"))
                 };
             }
         }

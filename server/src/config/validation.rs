@@ -46,10 +46,7 @@ impl Config {
             }
         }
         self.check_timeouts()?;
-        match self.storage.creates_directories {
-            true => Ok(()),
-            false => self.check_directories(),
-        }
+        if self.storage.creates_directories { Ok(()) } else { self.check_directories() }
     }
 
     fn check_timeouts(&self) -> Result<(), ServerError> {

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use pinfold_proto::Id;
+use pinfold_system::internal::lock;
 use tokio::runtime::Handle;
 use tokio::task::unconstrained;
 
@@ -15,7 +16,6 @@ use crate::config::Limits;
 use crate::connection::Connection;
 use crate::connection::budget::{Budget, Charge};
 use crate::connection::watches::WatchTable;
-use crate::lock::lock;
 
 /// The maximum number of connections that `Connections::flush` flushes on the calling thread.
 const MAX_INLINE_FLUSHES: usize = 8;

@@ -13,9 +13,9 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 use pinfold_proto::Id;
 use pinfold_state::{Body, Footprint, Growth, Op, OversizedGrowth, StateMachine};
+use pinfold_system::internal::lock;
 
 use crate::connection::reply::ReplyForm;
-use crate::lock::lock;
 use crate::statistics::{Counter, LogRateLimit};
 
 /// The most that a write may add to existing znodes and still draw on the reserve, in bytes.
@@ -243,9 +243,10 @@ impl DataLimit {
         let is_update = growth.deletes || (1..=SMALL_UPDATE_BYTES).contains(&change.stored);
         let reserve_end = limit + limit / 2;
         let share = limit / 16;
-        let ceiling = match change.total() <= growth.changed as i64 * SLIGHT_GROWTH_BYTES {
-            true => reserve_end.max(self.loaded.load(Relaxed)) + share,
-            false => reserve_end,
+        let ceiling = if change.total() <= growth.changed as i64 * SLIGHT_GROWTH_BYTES {
+            reserve_end.max(self.loaded.load(Relaxed)) + share
+        } else {
+            reserve_end
         };
         if is_update && after <= ceiling {
             return true;

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::BytesMut;
 use pinfold_proto::Id;
+use pinfold_system::internal::lock;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
@@ -19,7 +20,6 @@ use crate::config::Limits;
 use crate::connection::budget::Charge;
 use crate::connection::request::{Ordered, Unlogged};
 use crate::connection::session_clock::Activity;
-use crate::lock::lock;
 use crate::statistics::{Statistics, Traffic};
 use output::{Buffer, MAX_INLINE_BYTES};
 pub(crate) use output::{Output, Sink, Writer, write_now};

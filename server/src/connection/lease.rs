@@ -58,10 +58,7 @@ impl Lease {
 
     /// Returns the time until the lease ends, which is negative afterwards.
     fn remaining_ms(&self) -> i64 {
-        match self.is_needed {
-            true => self.until_ms.load(Ordering::Acquire) - self.now_ms(),
-            false => 1,
-        }
+        if self.is_needed { self.until_ms.load(Ordering::Acquire) - self.now_ms() } else { 1 }
     }
 
     /// Returns `true` if the server may take up the requests that it has read so far.

@@ -91,9 +91,12 @@ impl ReadContext<'_> {
             Read::GetChildren { path, watch, with_stat } => {
                 let (children, stat) = self.state.get_children(&path, self.ids)?;
                 self.arm(watch, OneShot::Child, &path)?;
-                self.ok(|out| match with_stat {
-                    true => jute::write(out, &(children, stat)),
-                    false => jute::write(out, &children),
+                self.ok(|out| {
+                    if with_stat {
+                        jute::write(out, &(children, stat))
+                    } else {
+                        jute::write(out, &children)
+                    }
                 });
             }
             Read::GetChildRange { path, range } => {

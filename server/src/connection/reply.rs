@@ -94,9 +94,10 @@ pub(crate) fn outcome(
             failed_multi(out, xid, zxid, codes.len(), (*index, *error));
         }
         (ReplyForm::Refused { multi_ops, op }, Outcome::MultiFailed { index, error }) => {
-            let failure = match *index < multi_ops.unwrap_or(1) {
-                true => (*index, *error),
-                false => (*op, ErrorCode::QuotaExceeded),
+            let failure = if *index < multi_ops.unwrap_or(1) {
+                (*index, *error)
+            } else {
+                (*op, ErrorCode::QuotaExceeded)
             };
             match multi_ops {
                 Some(count) => failed_multi(out, xid, zxid, *count, failure),

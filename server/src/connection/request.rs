@@ -208,9 +208,10 @@ impl Decoder {
                 let ReconfigRequest { joining, leaving, members, config_version: version } =
                     read(body)?;
                 let change = Reconfiguration { joining, leaving, members, version };
-                match self.reconfig_enabled {
-                    true => Write(Body::Reconfigure(change), ReplyForm::Op(code)),
-                    false => failed_write(ErrorCode::ReconfigDisabled, code),
+                if self.reconfig_enabled {
+                    Write(Body::Reconfigure(change), ReplyForm::Op(code))
+                } else {
+                    failed_write(ErrorCode::ReconfigDisabled, code)
                 }
             }
             OpCode::Exists
@@ -439,9 +440,10 @@ fn node_read(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
     Ok(match code {
         OpCode::Exists => {
             let (ExistsRequest { path, watch }, rest) = jute::from_bytes_prefix(body)?;
-            match !watch && rest.starts_with(&LIST_CAPABILITIES.to_be_bytes()) {
-                true => Read::Capabilities,
-                false => Read::Exists { path, watch, with_data: watch && asks_for_data(rest) },
+            if !watch && rest.starts_with(&LIST_CAPABILITIES.to_be_bytes()) {
+                Read::Capabilities
+            } else {
+                Read::Exists { path, watch, with_data: watch && asks_for_data(rest) }
             }
         }
         OpCode::GetData => {

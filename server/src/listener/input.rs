@@ -479,9 +479,10 @@ impl<'a, R> Input<'a, R> {
                 if users.allows_failed_clients() {
                     return RequestBody::Read(Read::SaslStep(None));
                 }
-                let error = match shared.config.sasl.is_required() {
-                    true => ErrorCode::SessionClosedRequireSaslAuth,
-                    false => ErrorCode::AuthFailed,
+                let error = if shared.config.sasl.is_required() {
+                    ErrorCode::SessionClosedRequireSaslAuth
+                } else {
+                    ErrorCode::AuthFailed
                 };
                 RequestBody::SaslRejected(error)
             }

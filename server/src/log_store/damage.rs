@@ -10,9 +10,10 @@ use super::{ClusterInfo, Saved};
 /// Converts a storage error. If a file is damaged or missing, the result says so without a remedy,
 /// because the server may repair it.
 pub(crate) fn classify(error: Error) -> StoreError {
-    match error.is_unreadable() {
-        true => StoreError::damage(error.without_remedy()),
-        false => StoreError::new(error),
+    if error.is_unreadable() {
+        StoreError::damage(error.without_remedy())
+    } else {
+        StoreError::new(error)
     }
 }
 
@@ -26,12 +27,11 @@ pub(crate) fn missing_log(data_dir: &Path) -> StoreError {
 
 /// Returns the error with which a server stops instead of repairing `damage`.
 pub(crate) fn refusal(damage: &StoreError, has_peers: bool) -> StoreError {
-    let remedy = match has_peers {
-        true => {
-            "if the rest of the ensemble is running, delete this server's data except myid and let \
+    let remedy = if has_peers {
+        "if the rest of the ensemble is running, delete this server's data except myid and let \
              it catch up; otherwise use `pinfold restore`; see \"A damaged file\""
-        }
-        false => "keep the files and use `pinfold restore`; see \"A damaged standalone server\"",
+    } else {
+        "keep the files and use `pinfold restore`; see \"A damaged standalone server\""
     };
     let kept = "no file was deleted or overwritten";
     StoreError::message(format!("{damage}; {kept}; {remedy} in the runbook"))

@@ -15,10 +15,10 @@ use pinfold_replication::StoreError;
 use pinfold_storage::{
     Error, LogCheck, SnapshotId, SnapshotReader, SnapshotStore, SyncMark, Upkeep,
 };
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use super::{DiskLog, classify};
-use crate::lock::lock;
 
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of bytes that one step reads from the log, and again from the snapshots.

@@ -185,9 +185,10 @@ fn with_rejected(error: StoreError, rejected: &[Error]) -> StoreError {
     }
     let reasons: Vec<_> = rejected.iter().map(Error::without_remedy).collect();
     let text = format!("{error}; {}", reasons.join("; "));
-    match error.is_damage() && rejected.iter().all(Error::is_unreadable) {
-        true => StoreError::damage(text),
-        false => StoreError::message(text),
+    if error.is_damage() && rejected.iter().all(Error::is_unreadable) {
+        StoreError::damage(text)
+    } else {
+        StoreError::message(text)
     }
 }
 

@@ -227,9 +227,10 @@ impl Frame {
             DIGEST => {
                 let index = body.try_get_u64_le().map_err(truncated)?;
                 let digest = body.try_get_u64_le().map_err(truncated)?;
-                match body.is_empty() {
-                    true => Ok(Frame::Digest(Checkpoint { index, digest })),
-                    false => Err(InvalidFrame("trailing bytes")),
+                if body.is_empty() {
+                    Ok(Frame::Digest(Checkpoint { index, digest }))
+                } else {
+                    Err(InvalidFrame("trailing bytes"))
                 }
             }
             MEMBERS => configuration(&body).map(Frame::Members),

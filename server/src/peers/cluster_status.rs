@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use pinfold_replication::NodeId;
+use pinfold_system::internal::lock;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
-use crate::lock::lock;
 use crate::log_store::ClusterInfo;
 use crate::message::{Capabilities, Message};
 use crate::peers::hello::{Caller, Hello, HelloResponse};
@@ -131,9 +131,10 @@ impl ClusterStatus {
                 .invited
                 .as_mut()
                 .is_some_and(|runs| *runs.entry(hello.from).or_insert(run_id) == run_id);
-        Some(match is_invited && !joined_late {
-            true => HelloResponse::Invited(cluster_info),
-            false => HelloResponse::Member(ClusterInfo { joined_late, ..cluster_info }),
+        Some(if is_invited && !joined_late {
+            HelloResponse::Invited(cluster_info)
+        } else {
+            HelloResponse::Member(ClusterInfo { joined_late, ..cluster_info })
         })
     }
 }

@@ -6,13 +6,13 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::BytesMut;
+use pinfold_system::internal::lock;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, WriteHalf};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::connection::write_now;
 use crate::environment::Socket;
-use crate::lock::lock;
 use crate::message::Frame;
 
 /// The number of queued bytes above which the connection counts as failed.

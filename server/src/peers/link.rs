@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use futures::future::try_join;
 use pinfold_replication::NodeId;
+use pinfold_system::internal::lock;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{sleep, timeout};
 
 use crate::config::Member;
 use crate::environment::Socket;
-use crate::lock::lock;
 use crate::message::{Capabilities, Message};
 use crate::peers::connector::{Connector, Destination};
 use crate::peers::frame_queue::{FrameReceiver, FrameSender, frame_queue};

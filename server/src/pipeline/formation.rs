@@ -17,11 +17,11 @@ use std::time::Duration;
 
 use pinfold_proto::Configuration;
 use pinfold_replication::{Consensus, NodeId};
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::environment::Fault;
 use crate::error::ServerError;
-use crate::lock::lock;
 use crate::message::Forward;
 use crate::pipeline::Pipeline;
 
@@ -102,9 +102,12 @@ impl Pipeline {
         recorded: &RecordedMembers,
     ) -> Result<(), ServerError> {
         let config = &self.shared.config;
-        let lists_other_voters = |id: &NodeId| match *id == self.consensus.id() {
-            true => config.ensemble.founders().voters != [*id],
-            false => self.members.list_of(*id).is_some_and(|list| only_voter(list) != Some(*id)),
+        let lists_other_voters = |id: &NodeId| {
+            if *id == self.consensus.id() {
+                config.ensemble.founders().voters != [*id]
+            } else {
+                self.members.list_of(*id).is_some_and(|list| only_voter(list) != Some(*id))
+            }
         };
         let is_incomplete = |id: &NodeId| recorded.is_stale || lists_other_voters(id);
         let waits =

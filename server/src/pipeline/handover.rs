@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use pinfold_replication::{Consensus, NodeId, Role};
+use pinfold_system::internal::lock;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::lock::lock;
 use crate::message::HandoverOutcome;
 use crate::pipeline::Pipeline;
 use crate::pipeline::propose::Route;

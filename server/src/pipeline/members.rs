@@ -24,12 +24,12 @@ use pinfold_replication::{
     internal,
 };
 use pinfold_state::{Body, Entry, Outcome};
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::config::dynamic;
 use crate::connection::reply::ReplyForm;
 use crate::error::ServerError;
-use crate::lock::lock;
 use crate::message::{Capabilities, Capability, Frame, Submission};
 use crate::pipeline::Pipeline;
 use crate::pipeline::queue::Owner;
@@ -608,9 +608,12 @@ fn steps(
     let following = next.observers().filter(|id| !members.learners.contains(id));
     steps.extend(following.map(MembershipStep::AddLearner));
     let leaving = members.voters.iter().filter(|id| !next.members.contains_key(id));
-    steps.extend(leaving.map(|id| match reachable.contains(id) {
-        true => MembershipStep::AddLearner(*id),
-        false => MembershipStep::Remove(*id),
+    steps.extend(leaving.map(|id| {
+        if reachable.contains(id) {
+            MembershipStep::AddLearner(*id)
+        } else {
+            MembershipStep::Remove(*id)
+        }
     }));
     steps
 }

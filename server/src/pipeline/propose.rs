@@ -16,11 +16,11 @@ use bytes::Bytes;
 use pinfold_proto::Configuration;
 use pinfold_replication::{Consensus, Error as ConsensusError, NodeId, Role};
 use pinfold_state::{Body, Draft, Entry, Origin};
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::connection::request::Ordered;
 use crate::error::ServerError;
-use crate::lock::lock;
 use crate::message::{Forward, Frame, Submission};
 use crate::pipeline::Pipeline;
 use crate::pipeline::queue::{Owner, Waiting};

@@ -1,9 +1,9 @@
 //! Publishes the real voters for monitoring, and logs why the ensemble is down or incomplete.
 
 use pinfold_replication::{Consensus, NodeId, internal};
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
-use crate::lock::lock;
 use crate::pipeline::Pipeline;
 use crate::shared::{MemberLag, Quorum};
 
@@ -80,9 +80,12 @@ impl Pipeline {
         if !config.is_distributed() {
             return None;
         }
-        let is_active = |id: &NodeId| match *id == own {
-            true => !self.consensus.is_abstaining(),
-            false => lock(&self.shared.reachable).contains(id),
+        let is_active = |id: &NodeId| {
+            if *id == own {
+                !self.consensus.is_abstaining()
+            } else {
+                lock(&self.shared.reachable).contains(id)
+            }
         };
         if let Some(id) = self.formation.waiting_at().filter(is_active) {
             return Some(QuorumProblem::Forming(id));
@@ -123,11 +126,10 @@ impl Pipeline {
                  they are catching up after a restart, check their disks"
             ),
             QuorumProblem::MissingVoters(missing) => {
-                let remedy = match config.reconfig_enabled {
-                    true => {
-                        "add them with `pinfold reconfig --add`, or remove their server.N lines"
-                    }
-                    false => "run every server with the same server.N lines",
+                let remedy = if config.reconfig_enabled {
+                    "add them with `pinfold reconfig --add`, or remove their server.N lines"
+                } else {
+                    "run every server with the same server.N lines"
                 };
                 format!(
                     "the ensemble has fewer voters than the configuration lists: its voters are \

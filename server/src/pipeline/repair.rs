@@ -251,9 +251,10 @@ impl Pipeline {
     }
 
     fn check_repair_is_enabled(&self, damage: &StoreError) -> Result<(), Failure> {
-        match self.shared.settings.auto_repair {
-            true => Ok(()),
-            false => Err(fatal(refusal(damage, self.shared.config.ensemble.has_peers()))),
+        if self.shared.settings.auto_repair {
+            Ok(())
+        } else {
+            Err(fatal(refusal(damage, self.shared.config.ensemble.has_peers())))
         }
     }
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 use pinfold_replication::{Consensus, SnapshotMeta, StoreError};
 use pinfold_state::{BlockReader, Snapshot, StateMachine};
 use pinfold_storage::{SnapshotId, SnapshotReader, SnapshotStore};
+use pinfold_system::internal::lock;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use crate::environment::{Background, Environment};
 use crate::error::ServerError;
-use crate::lock::lock;
 use crate::log_store::write_snapshot_keeping;
 use crate::message::Message;
 use crate::pipeline::queue::{Owner, Waiting};

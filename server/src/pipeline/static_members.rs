@@ -11,11 +11,11 @@ use std::time::Duration;
 use pinfold_proto::{Configuration, Id, Member};
 use pinfold_replication::{Consensus, NodeId};
 use pinfold_state::{Body, Entry, Reconfiguration};
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::error::ServerError;
-use crate::lock::lock;
 use crate::pipeline::Pipeline;
 use crate::pipeline::formation::RecordedMembers;
 
@@ -101,9 +101,10 @@ impl Pipeline {
         let config = &self.shared.config;
         let is_forming = current.members.is_empty() || self.formation.is_waiting();
         let ignores_lists = config.reconfig_enabled && !self.is_relocated(current);
-        let text = match ignores_lists || is_forming {
-            true => String::new(),
-            false => describe_mismatch(config, current),
+        let text = if ignores_lists || is_forming {
+            String::new()
+        } else {
+            describe_mismatch(config, current)
         };
         let known = &mut self.members.mismatch;
         if text.is_empty() {

@@ -90,9 +90,10 @@ impl Pipeline {
             self.timers.tick = now + self.tick_interval();
             let sync_time = self.consensus.store().sync_times().sustained(now);
             self.consensus.set_sync_ticks(sync_time.div_duration_f64(CONSENSUS_TICK) as usize);
-            match self.postpones_election() {
-                true => self.campaign_after_listening(now)?,
-                false => self.consensus.tick(),
+            if self.postpones_election() {
+                self.campaign_after_listening(now)?
+            } else {
+                self.consensus.tick()
             }
             if self.proposals.route() != Route::Closed {
                 self.timers.leader_seen = now;

@@ -78,9 +78,10 @@ pub(crate) fn check(
         "ensemble" if config.sasl.providers.contains("ensemble") => {
             let name = String::from_utf8_lossy(packet.auth.as_deref().unwrap_or_default());
             let names = config.credentials.ensemble_names.as_ref();
-            match names.is_some_and(|names| !name.is_empty() && !names.contains(&*name)) {
-                true => Err(ErrorCode::ConnectionLoss),
-                false => Ok(Vec::new()),
+            if names.is_some_and(|names| !name.is_empty() && !names.contains(&*name)) {
+                Err(ErrorCode::ConnectionLoss)
+            } else {
+                Ok(Vec::new())
             }
         }
         _ => Err(ErrorCode::AuthFailed),

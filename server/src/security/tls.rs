@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use pinfold_proto::keystore::{self, StoreKind};
+use pinfold_system::internal::lock;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -33,7 +34,6 @@ use tokio_rustls::server::TlsStream;
 
 use crate::config::{ClientAuth, StoreFile, Tls as Settings, text};
 use crate::error::ServerError;
-use crate::lock::lock;
 pub(crate) use connector::{connector, handshake};
 use names::Names;
 pub(crate) use records::RecordPerFrame;

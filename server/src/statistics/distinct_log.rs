@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
-
-use crate::lock::lock;
 
 /// The minimum time between two log lines with the same key.
 const INTERVAL: Duration = Duration::from_secs(60);

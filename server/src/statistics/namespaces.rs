@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use crate::lock::lock;
+use pinfold_system::internal::lock;
 
 /// The maximum number of namespaces to track. Without this limit, clients could create any number
 /// of namespaces, because clients choose the paths.

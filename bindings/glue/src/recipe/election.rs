@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use pinfold_client as core;
 use pinfold_recipes::internal::{self, Losses, OnExpiredClient};
 use pinfold_recipes::{ElectionLayout, Hold, Leader, LeaderElection, Leadership, Observer};
+use pinfold_system::internal::lock;
 use tokio::sync::{Mutex, watch};
 
 use super::lock::{Held, Resource, participants};
 use super::running::{Recipe, Running};
-use super::{Recipes, lock, not_implemented};
+use super::{Recipes, not_implemented};
 use crate::argument::RecipeCall;
 use crate::value::{Field, Record};
 use crate::{Error, RecipeEvent, RecipeEventKind, Value};

@@ -105,10 +105,7 @@ impl Recipe for Cache {
     const DESCRIPTION: &'static str = "a cache";
 
     async fn next(&self) -> Option<RecipeEvent> {
-        match self.is_polled {
-            true => std::future::pending().await,
-            false => self.change().await,
-        }
+        if self.is_polled { std::future::pending().await } else { self.change().await }
     }
 
     async fn end(self) -> Result<(), core::Error> {

@@ -9,15 +9,16 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_recipes::testing::{self, Agenda};
 use pinfold_recipes::{TaskId, TaskState};
+use pinfold_system::internal::lock;
 use serde::Serialize;
 use serde_json::json;
 
+use super::not_implemented;
 use super::retention::dead_letter;
 use super::schedule::{descriptions, json_definition};
 use super::task_queue::subscription::progress_event;
 use super::task_queue::{functions, jobs, keyed_task, result, status, task_id};
 use super::worker::outcome;
-use super::{lock, not_implemented};
 use crate::argument::RecipeCall;
 use crate::error::code;
 use crate::fork::without_forks;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
-use super::lock;
+use pinfold_system::internal::lock;
 
 /// A cache with one recipe object for each path. Operations on the same path share an object. The
 /// object caches the state of the path, and runs the operations' writes one at a time.

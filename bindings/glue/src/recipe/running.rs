@@ -6,10 +6,11 @@
 use std::any::Any;
 use std::ops::Deref;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use pinfold_client as core;
+use pinfold_system::internal::lock;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -195,7 +196,7 @@ impl<T: Recipe> AnyRunning for Running<T> {
     }
 
     fn stop_events(&self) -> Boxed<()> {
-        let event_task = self.event_task.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let event_task = lock(&self.event_task).take();
         Box::pin(async move {
             if let Some(event_task) = event_task {
                 event_task.abort();
@@ -226,7 +227,7 @@ impl<T: Recipe> AnyRunning for Running<T> {
             }
             recipes.finish(recipe, loss);
         });
-        *self.event_task.lock().unwrap_or_else(PoisonError::into_inner) = Some(event_task);
+        *lock(&self.event_task) = Some(event_task);
     }
 
     fn end(self: Box<Self>) -> Boxed<Result<(), core::Error>> {

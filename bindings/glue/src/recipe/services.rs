@@ -5,9 +5,9 @@ use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use pinfold_system::internal::lock;
 use tokio::sync::watch;
 
-use super::lock;
 use super::running::Recipe;
 use crate::error::code;
 use crate::{Error, Value};

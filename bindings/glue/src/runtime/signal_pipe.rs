@@ -16,13 +16,13 @@ use std::os::fd::{AsRawFd, IntoRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixDatagram;
 use std::sync::Mutex;
 
+use pinfold_system::internal::lock;
 use rustix::fs::{FileType, stat};
 use rustix::io::{Errno, fcntl_dupfd_cloexec};
 use rustix::process::{Resource, getrlimit};
 use tokio::runtime::Builder;
 
 use crate::fork::{descriptor_status, without_forks};
-use crate::inbox::lock;
 
 /// The usual lowest descriptor number for the pair.
 const FLOOR: RawFd = 512;

@@ -1,10 +1,11 @@
 //! The in-process server, available when the `embedded` feature is enabled.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use pinfold_server::ServerError;
 use pinfold_server::embedded::{self, Link};
+use pinfold_system::internal::{ignore_poison, lock};
 
 use super::ServerOptions;
 use crate::api::API;
@@ -73,7 +74,7 @@ impl Server {
             .ok_or_else(|| Error::invalid_argument(format!("unknown server operation {name:?}")))?;
         let arguments = validate_arguments(operation, arguments)?;
         let numbers: Vec<i64> = arguments.iter().filter_map(Argument::number).collect();
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = lock(&self.running);
         let Some(server) = running.as_mut() else {
             return Err(Error::new(code::SERVER, "the server has been stopped; start a new one"));
         };
@@ -105,7 +106,7 @@ impl Server {
     /// if the final write to disk fails.
     pub fn stop(&self) -> Result<(), Error> {
         self.owner.check()?;
-        let running = self.running.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let running = lock(&self.running).take();
         match running {
             Some(server) => server.stop().map_err(server_error),
             None => Ok(()),
@@ -122,7 +123,7 @@ impl Drop for Server {
         if self.owner.check().is_err() {
             // Leak the server in a forked child. Dropping it would join the parent's threads and
             // delete the parent's files.
-            let slot = self.running.get_mut().unwrap_or_else(PoisonError::into_inner);
+            let slot = ignore_poison(self.running.get_mut());
             std::mem::forget(slot.take());
         }
     }

@@ -1,8 +1,9 @@
 //! Lets a recipe choose the ACL of its znodes if the application has chosen none.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 use pinfold_proto::Acl;
+use pinfold_system::internal::ignore_poison;
 
 use crate::Client;
 
@@ -25,12 +26,12 @@ impl InheritedAcl {
 
     /// Returns the ACL, or `None` while it is unset.
     pub fn get(&self) -> Option<Arc<[Acl]>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        ignore_poison(self.0.read()).clone()
     }
 
     /// Sets the ACL for the requests that are submitted from now on.
     pub fn set(&self, acl: Option<&[Acl]>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = acl.map(Arc::from);
+        *ignore_poison(self.0.write()) = acl.map(Arc::from);
     }
 }
 

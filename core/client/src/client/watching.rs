@@ -124,10 +124,7 @@ impl Client {
             Ok(()) => Pending::waiting(receiver, convert),
             Err(error) => Pending::rejected(error, convert),
         };
-        let chain = match self.auto_renew {
-            true => Arc::downgrade(&self.chain),
-            false => Weak::new(),
-        };
+        let chain = if self.auto_renew { Arc::downgrade(&self.chain) } else { Weak::new() };
         let key = WatchKey::Channel(id);
         (pending, Watch { receiver: event_receiver, shared, chain, key })
     }

@@ -107,9 +107,12 @@ fn identity(
         Some(key) => keystore::identity_of_parts(&cert.bytes, &key.bytes, password),
         None => keystore::identity(StoreKind::of(&cert.bytes), &cert.bytes, password),
     };
-    let Identity { chain, key } = identity.map_err(|error| match error.is_missing_key() {
-        true if key.is_none() => cert.error(format!("{error}; set tls_key_file to the key's file")),
-        _ => cert.error(error),
+    let Identity { chain, key } = identity.map_err(|error| {
+        if error.is_missing_key() && key.is_none() {
+            cert.error(format!("{error}; set tls_key_file to the key's file"))
+        } else {
+            cert.error(error)
+        }
     })?;
     let key = PrivateKeyDer::try_from(key).map_err(|error| cert.error(error))?;
     let key = provider

@@ -3,8 +3,9 @@
 //! When a session expires, the client can continue in a new session. Each session has its own
 //! [`Shared`] state.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use pinfold_system::internal::lock;
 use tokio::runtime::Handle;
 
 use crate::session::Session;
@@ -50,7 +51,7 @@ impl SessionChain {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner)
     }
 
     pub(crate) fn outlast_outages(&self) {

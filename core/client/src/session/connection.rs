@@ -144,12 +144,13 @@ impl Connection {
     /// Note that a pause of this process can also cause the failure, even if responses are already
     /// waiting in the socket.
     fn check_read_timeout(&self, read_timeout: Duration) -> Result<(), Disconnect> {
-        match self.last_received.elapsed() >= read_timeout {
-            true => Err(Disconnect::Broken(format!(
+        if self.last_received.elapsed() >= read_timeout {
+            Err(Disconnect::Broken(format!(
                 "received nothing from the server for {} ms",
                 read_timeout.as_millis()
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
@@ -422,10 +423,7 @@ impl Session {
 
 /// Returns success if a matching watch existed, and `NO_WATCHER` otherwise.
 fn watch_result(existed: bool) -> Result<Response, Error> {
-    match existed {
-        true => Ok(Response::Done),
-        false => Err(Error::protocol(ErrorCode::NoWatcher)),
-    }
+    if existed { Ok(Response::Done) } else { Err(Error::protocol(ErrorCode::NoWatcher)) }
 }
 
 /// Returns the ping interval and the read timeout for the given session timeout.

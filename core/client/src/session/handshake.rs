@@ -154,9 +154,10 @@ impl Session {
         if !self.provisional {
             shared.queue.set_established();
         }
-        shared.set_state(match self.read_only {
-            true => SessionState::ReadOnly,
-            false => SessionState::Connected,
+        shared.set_state(if self.read_only {
+            SessionState::ReadOnly
+        } else {
+            SessionState::Connected
         });
         Ok(Attempt::Connected(stream, input, server_version))
     }

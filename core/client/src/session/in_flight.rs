@@ -113,9 +113,10 @@ impl PendingRequest {
             ErrorCode::ConnectionLoss,
             "the connection was lost before the response arrived",
         );
-        let outcome = match self.may_have_written(written) {
-            true => Outcome::MaybeApplied,
-            false => Outcome::NotApplied,
+        let outcome = if self.may_have_written(written) {
+            Outcome::MaybeApplied
+        } else {
+            Outcome::NotApplied
         };
         self.add_path(error.with_outcome(outcome))
     }

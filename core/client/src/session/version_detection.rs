@@ -66,9 +66,10 @@ impl VersionCache {
         if let Err(Failure::Io(_)) = result {
             // A single disconnect could just mean that the server has stopped. If the server
             // disconnects twice in a row, we assume that it does not support the request.
-            match was_disconnected {
-                true => result = Err(Failure::Unsupported(ServerVersion::V3_5)),
-                false => drop(self.disconnected.insert(address.to_owned())),
+            if was_disconnected {
+                result = Err(Failure::Unsupported(ServerVersion::V3_5));
+            } else {
+                self.disconnected.insert(address.to_owned());
             }
         }
         if let Ok(server_version) | Err(Failure::Unsupported(server_version)) = result

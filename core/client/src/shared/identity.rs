@@ -1,8 +1,9 @@
 //! Stores the session token and the credentials that the client presents when it connects.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
+use pinfold_system::internal::lock;
 
 use crate::{Options, SessionToken};
 
@@ -22,7 +23,7 @@ impl Identity {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(crate) fn token(&self) -> Option<SessionToken> {

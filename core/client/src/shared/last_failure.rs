@@ -1,7 +1,9 @@
 //! Stores the reason why the client is not connected. The reason is included in the error message
 //! when a connect timeout elapses.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
+
+use pinfold_system::internal::lock;
 
 use crate::{Error, ErrorKind, Options};
 
@@ -11,7 +13,7 @@ pub(crate) struct LastFailure(Mutex<String>);
 
 impl LastFailure {
     fn lock(&self) -> MutexGuard<'_, String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(crate) fn set(&self, reason: String) {

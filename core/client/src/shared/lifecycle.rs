@@ -56,9 +56,10 @@ impl Lifecycle {
 
     /// Returns the final state to report after the session was closed.
     pub(crate) fn closed_state(&self) -> SessionState {
-        match self.abandoned.load(Ordering::Acquire) {
-            true => SessionState::Expired,
-            false => SessionState::Closed,
+        if self.abandoned.load(Ordering::Acquire) {
+            SessionState::Expired
+        } else {
+            SessionState::Closed
         }
     }
 

@@ -3,10 +3,11 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
+use pinfold_system::internal::lock;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -108,7 +109,7 @@ pub(super) enum Wake {
 
 impl CallQueue {
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner)
     }
 
     /// Returns the session task, or `None` if it has not been spawned yet.
@@ -203,10 +204,11 @@ impl CallQueue {
     /// Waits until calls are queued and the session task has been woken to process them.
     pub(crate) async fn ready(&self) {
         let mut notified = pin!(self.notify.notified());
-        poll_fn(|context| match self.is_ready() {
-            true => Poll::Ready(()),
-            false => notified.as_mut().poll(context),
-        })
+        poll_fn(
+            |context| {
+                if self.is_ready() { Poll::Ready(()) } else { notified.as_mut().poll(context) }
+            },
+        )
         .await;
     }
 

@@ -21,9 +21,10 @@ pub(super) fn total_sleep_us() -> i64 {
     let without_sleep = monotonic_time().as_micros() as i64;
     let measured = with_sleep - without_sleep;
     let known = TOTAL_US.load(Ordering::Relaxed);
-    match measured > known + RESOLUTION_US {
-        true => TOTAL_US.fetch_max(measured, Ordering::Relaxed).max(measured),
-        false => known,
+    if measured > known + RESOLUTION_US {
+        TOTAL_US.fetch_max(measured, Ordering::Relaxed).max(measured)
+    } else {
+        known
     }
 }
 

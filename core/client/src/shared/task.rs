@@ -9,9 +9,10 @@
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
+use pinfold_system::internal::lock;
 use tokio::runtime::Handle;
 
 type BoxFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -46,7 +47,7 @@ impl Task {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Polls the task on the current thread, unless another thread is already polling it.

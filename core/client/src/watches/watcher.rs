@@ -4,7 +4,9 @@
 //! keeps its callbacks by ticket, so it must learn which tickets will never receive an event.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use pinfold_system::internal::lock;
 
 /// A value that is equal for equal callbacks. The binding chooses it.
 pub type WatcherId = u128;
@@ -33,7 +35,7 @@ pub struct ReplacedWatches(Mutex<BTreeSet<Replacement>>);
 
 impl ReplacedWatches {
     fn lock(&self) -> MutexGuard<'_, BTreeSet<Replacement>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(super) fn record(&self, successor: u64, replaced: u64) {

@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::error::Error as StdError;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
+use pinfold_system::internal::lock;
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -89,8 +90,8 @@ impl<S> Attempt<S> {
     /// Blocks for up to `timeout`, and returns `true` as soon as the attempt
     /// [is cancelled](Attempt::is_cancelled). Only a blocking handler may call this method.
     pub fn wait_cancelled(&self, timeout: Duration) -> bool {
-        let Cancellation { lock, changed, .. } = &*self.run.cancellation;
-        let guard = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let Cancellation { lock: mutex, changed, .. } = &*self.run.cancellation;
+        let guard = lock(mutex);
         drop(changed.wait_timeout_while(guard, timeout, |()| !self.is_cancelled()));
         self.is_cancelled()
     }

@@ -8,11 +8,12 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use pinfold_client::{Error, ErrorCode};
+use pinfold_system::internal::lock;
 use pinfold_system::monotonic_time;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -68,7 +69,7 @@ impl Channel {
 
     fn send(&self, message: &ChildMessage) {
         let line = message.to_line();
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = lock(&self.writing);
         // The write only fails if the supervisor has gone, in which case this process is killed.
         drop((&self.socket).write_all(&line));
     }

@@ -54,9 +54,10 @@ impl ser::Serializer for Check {
     }
 
     fn serialize_f64(self, number: f64) -> Result<(), Error> {
-        match number.is_finite() || self.is_optional {
-            true => Ok(()),
-            false => Err(Error::custom(format!("JSON cannot represent {number}"))),
+        if number.is_finite() || self.is_optional {
+            Ok(())
+        } else {
+            Err(Error::custom(format!("JSON cannot represent {number}")))
         }
     }
 

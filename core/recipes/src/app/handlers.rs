@@ -155,13 +155,14 @@ impl<S> Handlers<S> {
                 return Err(invalid_argument(format!("the task {name:?} has two handlers")));
             }
         }
-        match functions.is_empty() {
-            true => Err(invalid_argument("the App has no handlers; add one for each task")),
-            false => Ok(HandlerTable {
+        if functions.is_empty() {
+            Err(invalid_argument("the App has no handlers; add one for each task"))
+        } else {
+            Ok(HandlerTable {
                 by_name: functions,
                 threads: ThreadPool::default(),
                 running: watch::Sender::default(),
-            }),
+            })
         }
     }
 }

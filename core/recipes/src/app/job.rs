@@ -163,9 +163,10 @@ impl JobInfo {
             _ if waits_for.is_empty() => "it is waiting for a free worker".to_owned(),
             _ => waits_for,
         };
-        match reason.is_empty() {
-            true => Some(state),
-            false => Some(format!("{state}; the previous attempt failed: {reason}")),
+        if reason.is_empty() {
+            Some(state)
+        } else {
+            Some(format!("{state}; the previous attempt failed: {reason}"))
         }
     }
 }

@@ -66,15 +66,18 @@ impl<T> Output<T> {
     /// Fails if the value is not JSON, or if an input does not belong to the queue of `app`.
     pub(super) fn into_parts(self, app: &App) -> Result<Parts, String> {
         let Encoded { json, inputs } = self.encoded?;
-        let own = |(pointer, job): (String, Job<Value>)| match job.app.has_queue_of(app) {
-            true => Ok((pointer, job.id().clone())),
-            false => Err(format!(
-                "job {} in {} belongs to another App's queue; a job can only depend on jobs in {} \
+        let own = |(pointer, job): (String, Job<Value>)| {
+            if job.app.has_queue_of(app) {
+                Ok((pointer, job.id().clone()))
+            } else {
+                Err(format!(
+                    "job {} in {} belongs to another App's queue; a job can only depend on jobs in {} \
                  on the same servers",
-                job.id(),
-                job.app.root(),
-                app.root()
-            )),
+                    job.id(),
+                    job.app.root(),
+                    app.root()
+                ))
+            }
         };
         Ok((json, inputs.into_iter().map(own).collect::<Result<_, _>>()?))
     }

@@ -72,9 +72,12 @@ mod sealed {
 /// Converts the argument at `index`, which is `None` if the job has too few.
 fn parameter<T: DeserializeOwned>(index: usize, argument: Option<Value>) -> Result<T, String> {
     let is_missing = argument.is_none();
-    serde_json::from_value(argument.unwrap_or_default()).map_err(|error| match is_missing {
-        true => format!("argument {} is missing", index + 1),
-        false => format!("argument {}: {error}", index + 1),
+    serde_json::from_value(argument.unwrap_or_default()).map_err(|error| {
+        if is_missing {
+            format!("argument {} is missing", index + 1)
+        } else {
+            format!("argument {}: {error}", index + 1)
+        }
     })
 }
 

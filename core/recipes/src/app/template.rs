@@ -13,9 +13,10 @@ mod retention;
 mod schedule;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use pinfold_client::Error;
+use pinfold_system::internal::lock;
 
 pub use self::calls::{Calls, SubmitOnce};
 pub use self::dialect::Dialect;
@@ -118,16 +119,17 @@ impl Templates {
 
 impl Registry {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Returns a task that has only the defaults.
     fn with_defaults(self: &Arc<Self>, name: String, aliases: Vec<String>) -> Definition {
         let is_own = |handler: &str| handler == name || aliases.iter().any(|it| it == handler);
         // The task that handles all failures must not receive its own.
-        let (given, handler) = match self.defaults.on_failure().is_some_and(is_own) {
-            true => (self.defaults.without(["on_failure"]), None),
-            false => (self.defaults.clone(), self.default_handler.clone()),
+        let (given, handler) = if self.defaults.on_failure().is_some_and(is_own) {
+            (self.defaults.without(["on_failure"]), None)
+        } else {
+            (self.defaults.clone(), self.default_handler.clone())
         };
         let app = Arc::downgrade(self);
         let dialect = self.dialect;

@@ -11,9 +11,10 @@
 use std::collections::VecDeque;
 use std::mem::{replace, take};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 
+use pinfold_system::internal::{ignore_poison, lock};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -100,7 +101,7 @@ impl Drop for ThreadPool {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Wakes or starts a thread if calls are waiting, unless one is about to look at them.
@@ -155,8 +156,7 @@ impl Shared {
             } else {
                 state.sleeping += 1;
                 let sleeps = |state: &mut State| state.wakeups == 0 && !state.is_closed;
-                state =
-                    self.woken.wait_while(state, sleeps).unwrap_or_else(PoisonError::into_inner);
+                state = ignore_poison(self.woken.wait_while(state, sleeps));
                 state.wakeups = state.wakeups.saturating_sub(1);
             }
         }

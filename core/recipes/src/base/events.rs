@@ -1,8 +1,9 @@
 //! A queue that carries events from a recipe's background task to the application.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use pinfold_system::internal::lock;
 use tokio::sync::Notify;
 
 /// The maximum number of unread events. When the queue is full, each new event evicts the oldest
@@ -40,7 +41,7 @@ impl<T> EventQueue<T> {
     }
 
     fn state(&self) -> MutexGuard<'_, State<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     pub(crate) fn push(&self, item: T) {

@@ -43,9 +43,10 @@ pub(crate) fn invalid_argument(message: impl Into<String>) -> Error {
 /// Adjusts the outcome of the error that ended a call with several writes. If an earlier write
 /// `has_applied`, the call as a whole must not report that it changed nothing.
 pub(crate) fn after_partial_write(error: Error, has_applied: bool) -> Error {
-    match has_applied && error.outcome() == Outcome::NotApplied {
-        true => error.with_outcome(Outcome::MaybeApplied),
-        false => error,
+    if has_applied && error.outcome() == Outcome::NotApplied {
+        error.with_outcome(Outcome::MaybeApplied)
+    } else {
+        error
     }
 }
 

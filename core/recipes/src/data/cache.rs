@@ -16,11 +16,12 @@
 mod updater;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error, SessionState, Stat};
+use pinfold_system::internal::lock;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
@@ -268,7 +269,7 @@ enum PendingEvent {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     fn put(&self, path: &str, node: CachedNode) {

@@ -16,13 +16,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::{self, FuturesUnordered, StreamExt};
 use pinfold_client::ErrorCode::{NoNode, QuotaExceeded};
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
+use pinfold_system::internal::lock;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -121,11 +122,11 @@ struct OwnedItem {
 
 impl OwnedItems {
     fn entries(&self) -> MutexGuard<'_, BTreeMap<String, OwnedItem>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.entries)
     }
 
     fn unreleased(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.unreleased.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.unreleased)
     }
 
     /// Removes an item that the application releases. Returns `None` if the release belongs to an

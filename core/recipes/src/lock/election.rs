@@ -15,11 +15,12 @@
 //! not first in the main queue, it leaves the main queue and continues to wait.
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error};
+use pinfold_system::internal::lock;
 
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::{invalid_argument, wait_for_connection};
@@ -92,7 +93,7 @@ impl LeaderElection {
     /// Returns `true` while a term that was won through this handle or a clone of it is held. Like
     /// [`Hold::is_held`], this reads the local clock and contacts no server.
     pub fn is_leader(&self) -> bool {
-        let term = self.latest_term.lock().unwrap_or_else(PoisonError::into_inner);
+        let term = lock(&self.latest_term);
         term.as_ref().is_some_and(HoldStatus::is_held)
     }
 
@@ -140,8 +141,7 @@ impl LeaderElection {
             Some(priority) => self.campaign_with_priority(priority, data).await?,
             None => Leadership(self.queue.acquire(Mode::Exclusive, data).await?),
         };
-        *self.latest_term.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(HoldStatus::of(&term));
+        *lock(&self.latest_term) = Some(HoldStatus::of(&term));
         Ok(term)
     }
 

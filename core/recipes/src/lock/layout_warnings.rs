@@ -1,10 +1,11 @@
 //! Warns of locks and elections that do not work with the other clients of their path.
 
 use std::collections::HashSet;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use pinfold_client::Client;
+use pinfold_system::internal::lock;
 
 use crate::lock::naming::{self, Naming};
 
@@ -40,7 +41,7 @@ pub(super) fn warn_of_foreign_contenders(
     });
     let Some((contender, remedy)) = foreign else { return };
     let reported = client.session_local::<Reported>();
-    let mut paths = reported.paths.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut paths = lock(&reported.paths);
     if paths.len() < MAX_REPORTED_PATHS && paths.insert(path.to_owned()) {
         tracing::error!(
             path,

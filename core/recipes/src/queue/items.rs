@@ -11,12 +11,13 @@
 //! was applied.
 
 use std::collections::{HashSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::base::bulk::split_into_batches;
@@ -184,7 +185,7 @@ impl Items {
     /// `None`, this method lists the items again to confirm that none is available.
     pub(crate) async fn next(&self, tried: &HashSet<String>) -> Result<Option<String>, Error> {
         {
-            let mut listing = self.listing.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut listing = lock(&self.listing);
             let is_fresh = listing.expires_at.is_some_and(|expires_at| Instant::now() < expires_at);
             while let Some(name) = listing.names.pop_front().filter(|_| is_fresh) {
                 if !tried.contains(&name) {
@@ -195,14 +196,14 @@ impl Items {
         let mut names = VecDeque::from(self.list().await?);
         names.retain(|name| !tried.contains(name));
         let first = names.pop_front();
-        let mut listing = self.listing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listing = lock(&self.listing);
         *listing = CachedListing { names, expires_at: Some(Instant::now() + LISTING_TTL) };
         Ok(first)
     }
 
     /// Discards the cached listing.
     pub(crate) fn invalidate_listing(&self) {
-        self.listing.lock().unwrap_or_else(PoisonError::into_inner).expires_at = None;
+        lock(&self.listing).expires_at = None;
     }
 
     /// Returns the names of the unclaimed items, in queue order.

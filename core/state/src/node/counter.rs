@@ -47,9 +47,10 @@ impl Node {
 
     /// Returns the value of the counter, including the laps of a wide one.
     pub(crate) fn counter(&self) -> u64 {
-        match self.has_wide_counter() {
-            true => (self.version as u64) << 31 | (self.creations & i32::MAX) as u64,
-            false => self.creations.max(0) as u64,
+        if self.has_wide_counter() {
+            (self.version as u64) << 31 | (self.creations & i32::MAX) as u64
+        } else {
+            self.creations.max(0) as u64
         }
     }
 

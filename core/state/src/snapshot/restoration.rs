@@ -97,10 +97,8 @@ impl BlockReader {
         let sessions = input.i64()?;
         let nodes = input.i64()?;
         let lost_zxids = if input.is_empty() { 0..0 } else { input.i64()?..input.i64()? };
-        let restores = match input.is_empty() {
-            true => RestoreRecord::default(),
-            false => RestoreRecord::decode(input)?,
-        };
+        let restores =
+            if input.is_empty() { RestoreRecord::default() } else { RestoreRecord::decode(input)? };
         Ok(Content::Header { last_zxid, sessions, nodes, lost_zxids, restores })
     }
 

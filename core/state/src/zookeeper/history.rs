@@ -406,9 +406,10 @@ impl History {
         /// The size of a digest record, in bytes. The record starts with its version.
         const DIGEST_LEN: usize = 12;
         let is_digest = body.len() == DIGEST_LEN && body.starts_with(&DIGEST_VERSION.to_be_bytes());
-        let (listed, rest): (Vec<&str>, _) = match body.is_empty() || is_digest {
-            true => (Vec::new(), body),
-            false => jute::from_bytes_prefix(body)?,
+        let (listed, rest): (Vec<&str>, _) = if body.is_empty() || is_digest {
+            (Vec::new(), body)
+        } else {
+            jute::from_bytes_prefix(body)?
         };
         self.sessions.remove(&txn.session);
         let known = self.ephemerals.remove(&txn.session).unwrap_or_default();

@@ -68,9 +68,10 @@ impl<'a> Input<'a> {
         let offset = self.offset;
         let expected = i64::from(self.sum.checksum());
         let (sum, _): (i64, &str) = self.read("the checksum")?;
-        match sum == expected {
-            true => Ok(()),
-            false => Err(FileError::new(offset, "snapshot checksum mismatch")),
+        if sum == expected {
+            Ok(())
+        } else {
+            Err(FileError::new(offset, "snapshot checksum mismatch"))
         }
     }
 

@@ -27,10 +27,8 @@ fn op() -> impl Strategy<Value = Op> {
     let path = proptest::sample::select(&PATHS[..]).prop_map(str::to_owned);
     let data = proptest::option::of(proptest::collection::vec(any::<u8>(), 0..20))
         .prop_map(|data| data.map(Bytes::from));
-    let acl = any::<bool>().prop_map(|open| match open {
-        true => Acl::open_unsafe(),
-        false => Acl::read_unsafe(),
-    });
+    let acl =
+        any::<bool>().prop_map(|open| if open { Acl::open_unsafe() } else { Acl::read_unsafe() });
     prop_oneof![
         4 => (path.clone(), data.clone(), acl.clone(), 0..4i32).prop_map(
             |(path, data, acl, flags)| {

@@ -165,9 +165,10 @@ fn delete_files(fs: &dyn FileSystem, dir: &Path) -> bool {
 impl fmt::Display for Quarantine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let places: Vec<_> = self.used.iter().map(|dir| dir.display().to_string()).collect();
-        match places.is_empty() {
-            true => f.write_str("there were no old files to keep"),
-            false => write!(f, "the old files are in {}", places.join(" and ")),
+        if places.is_empty() {
+            f.write_str("there were no old files to keep")
+        } else {
+            write!(f, "the old files are in {}", places.join(" and "))
         }
     }
 }

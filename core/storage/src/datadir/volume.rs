@@ -8,9 +8,11 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
+
+use pinfold_system::internal::lock;
 
 use super::{LOG_SUBDIR, SNAPSHOTS_SUBDIR, quarantine};
 use crate::filesystem::{File, FileStatus, FileSystem, Lock};
@@ -90,7 +92,7 @@ impl Volume {
 
     fn verify(&self) -> io::Result<()> {
         let Guard { fs, path, original } = &*self.0;
-        let original = || original.lock().unwrap_or_else(PoisonError::into_inner);
+        let original = || lock(original);
         let known = Arc::clone(&original());
         let Original { root, subdirs } = &*known;
         let status = root.status;

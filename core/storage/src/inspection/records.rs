@@ -118,9 +118,10 @@ impl Records {
             Ok(found) => !matches!(found.rest, Rest::Nothing) && found.last() + 1 < self.next,
             Err(error) => matches!(error, Error::Corrupt { .. }) && self.previous.is_none(),
         };
-        match stops_early {
-            true => self.source.salvage(number, is_last, self.next)?.map_or(read, Ok),
-            false => read,
+        if stops_early {
+            self.source.salvage(number, is_last, self.next)?.map_or(read, Ok)
+        } else {
+            read
         }
     }
 

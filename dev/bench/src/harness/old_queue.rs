@@ -36,9 +36,10 @@ const QUICK_SUBMITTERS: usize = 2;
 
 impl Harness<'_> {
     pub(super) fn measure_old_queue(&self, row: &Row, restarts: bool) -> Result<Vec<Series>> {
-        let row = &match self.quick {
-            true => Row { nodes: QUICK_RESULTS, sessions: QUICK_SUBMITTERS, ..*row },
-            false => *row,
+        let row = &if self.quick {
+            Row { nodes: QUICK_RESULTS, sessions: QUICK_SUBMITTERS, ..*row }
+        } else {
+            *row
         };
         let (turns, seconds) = match (self.quick, restarts) {
             (true, _) => (1, QUICK_SECONDS),

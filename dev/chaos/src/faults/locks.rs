@@ -65,9 +65,10 @@ async fn contend(hosts: &str, path: &str, keeps: bool, record: &Mutex<Record>) -
     loop {
         let hold = Arc::new(recipe.acquire(Default::default()).await?);
         lock(record).add(path, &hold);
-        match keeps {
-            true => drop(hold.lost().await),
-            false => tokio::time::sleep(PAUSE).await,
+        if keeps {
+            drop(hold.lost().await)
+        } else {
+            tokio::time::sleep(PAUSE).await
         }
         // Dropping the hold releases it. The mutex keeps `add` from prolonging it.
         let _record = lock(record);

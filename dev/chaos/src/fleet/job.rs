@@ -57,10 +57,12 @@ impl NewJob {
         // A long job outlasts the session of a worker that is cut off.
         let is_long = random.u8(..if terms.is_empty() { 10 } else { 2 }) == 0;
         terms.extend(is_long.then(|| "long".to_owned()));
-        let ticks = match is_long {
-            true => random.u32(120..180),
-            false if schedule.is_none() && random.u8(..4) == 0 => 0,
-            false => random.u32(5..40),
+        let ticks = if is_long {
+            random.u32(120..180)
+        } else if schedule.is_none() && random.u8(..4) == 0 {
+            0
+        } else {
+            random.u32(5..40)
         };
         if random.u8(..3) == 0 {
             terms.push("on-failure".to_owned());

@@ -116,12 +116,11 @@ impl<'a> Operator<'a> {
         let (action, is_any_job) = (random.u8(..10), random.u8(..5) == 0);
         let job = {
             let history = self.ledger.read()?;
-            let jobs: Vec<&String> = match is_any_job {
-                true => history.jobs.keys().collect(),
-                false => {
-                    let open = history.runs.iter().rev().filter(|run| run.end.is_none());
-                    open.take(8).map(|run| &run.job).collect()
-                }
+            let jobs: Vec<&String> = if is_any_job {
+                history.jobs.keys().collect()
+            } else {
+                let open = history.runs.iter().rev().filter(|run| run.end.is_none());
+                open.take(8).map(|run| &run.job).collect()
             };
             let Some(job) = random.choice(jobs) else { return Ok(()) };
             parse_id(job)?

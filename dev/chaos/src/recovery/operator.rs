@@ -88,9 +88,10 @@ impl Operator {
 
     /// Returns the position that the disk of `host` must contain.
     fn stored(&self, host: usize) -> Position {
-        match self.site.cluster.is_running(host) {
-            true => self.site.ledger().last_write(host),
-            false => self.killed_at[&host],
+        if self.site.cluster.is_running(host) {
+            self.site.ledger().last_write(host)
+        } else {
+            self.killed_at[&host]
         }
     }
 

@@ -66,9 +66,10 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let pinfold = ServerProgram::Pinfold(args.server.program()?);
     let zookeeper = ServerProgram::ZooKeeper(maven::jars("zookeeper-3.9.5-whole", JARS)?);
     let mismatches = run_samples(&samples, &accepted, &zookeeper, &pinfold)?;
-    match args.json {
-        true => println!("{}", serde_json::to_string(&mismatches)?),
-        false => print_summary(&mismatches),
+    if args.json {
+        println!("{}", serde_json::to_string(&mismatches)?)
+    } else {
+        print_summary(&mismatches)
     }
     if args.only.is_none() && !args.quick {
         // An unused entry in `accepted.txt` is not an error, because the differences can vary

@@ -55,9 +55,10 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: Args) -> ExitCode {
-    match args.wire.is_standalone() {
-        true => wire::run_standalone(args.wire, args.only),
-        false => step::finish(run_selected(&args)),
+    if args.wire.is_standalone() {
+        wire::run_standalone(args.wire, args.only)
+    } else {
+        step::finish(run_selected(&args))
     }
 }
 

@@ -63,9 +63,10 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let (mut passed, mut regressions) = (0, Vec::new());
     for client in &args.clients {
         let comparison = compare(*client, &args, with_zookeeper)?;
-        match args.json {
-            true => println!("{}", serde_json::to_string(&comparison)?),
-            false => print!("{comparison}"),
+        if args.json {
+            println!("{}", serde_json::to_string(&comparison)?)
+        } else {
+            print!("{comparison}")
         }
         // Fail if no test passed. Otherwise, a suite that ran no tests would count as a success.
         ensure!(comparison.passed_on_both() > 0, "no test passed on both servers");

@@ -24,17 +24,16 @@ pub(crate) struct Normalizer<'a> {
 
 impl Normalizer<'_> {
     pub(crate) fn reply(&self, op: i32, reply: &Reply) -> String {
-        let zxid = match op == OpCode::Auth.code() {
-            true => reply.zxid.to_string(),
-            false => self.zxid(reply.zxid),
-        };
+        let zxid =
+            if op == OpCode::Auth.code() { reply.zxid.to_string() } else { self.zxid(reply.zxid) };
         let code = match ErrorCode::from_i32(reply.err) {
             Some(code) => code.name().to_owned(),
             None => format!("error {}", reply.err),
         };
-        let body = match reply.body.is_empty() {
-            true => String::new(),
-            false => self.body(op, reply).unwrap_or_else(|| format!("{:02x?}", &reply.body[..])),
+        let body = if reply.body.is_empty() {
+            String::new()
+        } else {
+            self.body(op, reply).unwrap_or_else(|| format!("{:02x?}", &reply.body[..]))
         };
         format!("{code} at {zxid} {body}").trim_end().to_owned()
     }

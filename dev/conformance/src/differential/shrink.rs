@@ -55,9 +55,10 @@ fn remove_steps(mut best: Program, test: &mut dyn FnMut(&Program) -> bool) -> Pr
         while at < best.steps.len() {
             let mut candidate = best.clone();
             candidate.steps.drain(at..(at + length).min(best.steps.len()));
-            match test(&candidate) {
-                true => best = candidate,
-                false => at += length,
+            if test(&candidate) {
+                best = candidate;
+            } else {
+                at += length;
             }
         }
         length /= 2;
@@ -100,9 +101,10 @@ fn remove_multi_ops(
             return best;
         }
         parts.remove(at);
-        match test(&candidate) {
-            true => best = candidate,
-            false => at += 1,
+        if test(&candidate) {
+            best = candidate;
+        } else {
+            at += 1;
         }
     }
 }

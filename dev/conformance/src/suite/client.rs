@@ -256,8 +256,9 @@ pub(super) fn decode<T: DeserializeOwned>(op: OpCode, reply: &Reply) -> Result<T
 
 /// Skips the check if `code` is the error that a server returns when TTL znodes are disabled.
 pub(super) fn require_ttl_support(code: i32) -> Outcome {
-    match code == ErrorCode::Unimplemented.code() {
-        true => Err(CheckError::NotEnabled("TTL znodes (extendedTypesEnabled=true)".into())),
-        false => Ok(()),
+    if code == ErrorCode::Unimplemented.code() {
+        Err(CheckError::NotEnabled("TTL znodes (extendedTypesEnabled=true)".into()))
+    } else {
+        Ok(())
     }
 }

@@ -233,9 +233,10 @@ impl Request {
             }
             Request::Watches { check, node, kind } => {
                 let (path, kind) = (node.path(), (*kind).into());
-                match check {
-                    true => (OpCode::CheckWatches, to_vec(&CheckWatchesRequest { path, kind })),
-                    false => (OpCode::RemoveWatches, to_vec(&RemoveWatchesRequest { path, kind })),
+                if check {
+                    (OpCode::CheckWatches, to_vec(&CheckWatchesRequest { path, kind }))
+                } else {
+                    (OpCode::RemoveWatches, to_vec(&RemoveWatchesRequest { path, kind }))
                 }
             }
             Request::SetWatches { zxid, nodes } => {

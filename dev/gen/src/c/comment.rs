@@ -126,9 +126,10 @@ impl Accessor {
     fn quoted(&self) -> String {
         let names: Vec<String> =
             self.field_names.iter().map(|name| format!("\"{name}\"")).collect();
-        match names.is_empty() {
-            true => quoted(self.name),
-            false => format!("{} ({})", quoted(self.name), names.join(", ")),
+        if names.is_empty() {
+            quoted(self.name)
+        } else {
+            format!("{} ({})", quoted(self.name), names.join(", "))
         }
     }
 }

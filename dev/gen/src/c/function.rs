@@ -65,9 +65,10 @@ impl Function {
     fn write_body(&self, out: &mut String, prelude: &str, call_prefix: &str) {
         let Function { armed, op, .. } = self;
         let prelude = format!("{prelude}{}", self.prelude);
-        let body = match prelude.is_empty() {
-            true => format!("Ok({op})"),
-            false => format!("{{ {prelude} Ok({op}) }}"),
+        let body = if prelude.is_empty() {
+            format!("Ok({op})")
+        } else {
+            format!("{{ {prelude} Ok({op}) }}")
         };
         let limit = if has_word(&body, "max_bytes") { "max_bytes" } else { "_" };
         let _ = writeln!(out, "let armed = {armed}; {call_prefix}, |{limit}| {body}) }}\n");

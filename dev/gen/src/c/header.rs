@@ -47,10 +47,13 @@ fn tidy(text: &str) -> String {
     for pointer in ["const char *", "const void *", "_t *", "*const *"] {
         text = text.replace(&format!("{pointer} "), pointer);
     }
-    let strip_struct_keyword = |line: &str| match line.starts_with("typedef struct") {
-        true => line.to_owned(),
-        // Every struct has a typedef, so the `struct` keyword is redundant.
-        false => line.trim_end().replace("struct pinfold_", "pinfold_"),
+    let strip_struct_keyword = |line: &str| {
+        if line.starts_with("typedef struct") {
+            line.to_owned()
+        } else {
+            // Every struct has a typedef, so the `struct` keyword is redundant.
+            line.trim_end().replace("struct pinfold_", "pinfold_")
+        }
     };
     let lines: Vec<String> = text.lines().map(strip_struct_keyword).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();

@@ -26,9 +26,10 @@ pub(super) fn formatted(source: &str) -> String {
             input.write_all(source.as_bytes())?;
         }
         let output = rustfmt.wait_with_output()?;
-        match output.status.success() {
-            true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-            false => Err(std::io::Error::other("cannot format the generated source")),
+        if output.status.success() {
+            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        } else {
+            Err(std::io::Error::other("cannot format the generated source"))
         }
     };
     format().unwrap_or_else(|error| panic!("rustfmt: {error}"))

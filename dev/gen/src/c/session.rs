@@ -111,9 +111,10 @@ fn request(operation: &Operation, args: &[Arg]) -> String {
         if value == name { value } else { format!("{name}: {value}") }
     };
     let fields: Vec<String> = operation.args.iter().map(field).collect();
-    match fields.is_empty() {
-        true => format!("Request::{variant}"),
-        false => format!("Request::{variant} {{ {} }}", fields.join(", ")),
+    if fields.is_empty() {
+        format!("Request::{variant}")
+    } else {
+        format!("Request::{variant} {{ {} }}", fields.join(", "))
     }
 }
 

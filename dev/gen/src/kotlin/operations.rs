@@ -154,9 +154,10 @@ fn function(out: &mut String, prefix: &str, operation: &Operation, args: &[&Arg]
     };
     parameters.extend(args[..leading].iter().map(|arg| {
         let one = Parameter::of(arg);
-        match arg.default.is_some() && is_public {
-            true => format!("{}: {} = {}", one.name, one.kind, one.default),
-            false => format!("{}: {}", one.name, one.kind),
+        if arg.default.is_some() && is_public {
+            format!("{}: {} = {}", one.name, one.kind, one.default)
+        } else {
+            format!("{}: {}", one.name, one.kind)
         }
     }));
     let sent = operation.args.len() - (args.len() - leading);

@@ -99,9 +99,10 @@ fn property(field: &FieldType) -> String {
 /// Returns the Kotlin type of `field` and the expression that converts the native value `it`.
 fn read(field: &FieldType) -> (String, String) {
     if let Some((_, is_nullable)) = TIMES.iter().find(|(name, _)| *name == field.name) {
-        return match is_nullable {
-            true => ("Instant?".into(), "it.instantOrNull".into()),
-            false => ("Instant".into(), "it.instant".into()),
+        return if is_nullable {
+            ("Instant?".into(), "it.instantOrNull".into())
+        } else {
+            ("Instant".into(), "it.instant".into())
         };
     }
     if field.name.ends_with("_ms") {
@@ -110,9 +111,10 @@ fn read(field: &FieldType) -> (String, String) {
     if let Some(entry) = field.enumeration() {
         let class = pascal(entry.name);
         let is_number = field.kind == Kind::I32 && entry.name != "recipe_event_kind";
-        let conversion = match is_number {
-            true => format!("{class}.entries.first {{ one -> one.value == it.int }}"),
-            false => format!("{class}.valueOf(it.text.uppercase())"),
+        let conversion = if is_number {
+            format!("{class}.entries.first {{ one -> one.value == it.int }}")
+        } else {
+            format!("{class}.valueOf(it.text.uppercase())")
         };
         return (class, conversion);
     }

@@ -146,11 +146,10 @@ impl Client {
         let body = self.read_frame().await?;
         let (header, _) =
             jute::from_bytes_prefix::<ReplyHeader>(&body).map_err(io::Error::other)?;
-        match header.xid == xid && header.err == ErrorCode::Ok.code() {
-            true => Ok(()),
-            false => {
-                Err(io::Error::other(format!("expected success for xid {xid}, got {header:?}")))
-            }
+        if header.xid == xid && header.err == ErrorCode::Ok.code() {
+            Ok(())
+        } else {
+            Err(io::Error::other(format!("expected success for xid {xid}, got {header:?}")))
         }
     }
 }

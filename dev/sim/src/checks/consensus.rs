@@ -88,13 +88,14 @@ impl Consensus {
     ) -> Result<bool, String> {
         let found = (term, checksum(bytes), zxid);
         if let Some(known) = self.entries.get(&index) {
-            return match *known == found {
-                true => Ok(false),
-                false => Err(format!(
+            return if *known == found {
+                Ok(false)
+            } else {
+                Err(format!(
                     "server {server} applied a different entry at index {index}: term {term} and \
                      zxid {zxid:#x}, expected term {} and zxid {:#x}",
                     known.0, known.2
-                )),
+                ))
             };
         }
         if index < self.last_index() {

@@ -243,9 +243,10 @@ impl History {
         let is_reconfig = |first: &Request| first.op == Some(OpCode::Reconfig);
         let may_overtake =
             header.xid == XID_PING && connection.requests.front().is_some_and(is_reconfig);
-        let at = match may_overtake {
-            true => connection.requests.iter().position(|request| request.xid == XID_PING),
-            false => Some(0),
+        let at = if may_overtake {
+            connection.requests.iter().position(|request| request.xid == XID_PING)
+        } else {
+            Some(0)
         };
         let Some(request) = at.and_then(|at| connection.requests.remove(at)) else {
             return Err(format!("received a reply to xid {} with no request pending", header.xid));

@@ -104,10 +104,9 @@ impl Writes {
 /// Checks the reply to a `sync`. `acknowledged` is the highest zxid that had been acknowledged when
 /// the request was sent.
 pub(crate) fn check_sync(zxid: i64, acknowledged: i64) -> Result<(), String> {
-    match zxid < acknowledged {
-        true => Err(format!(
-            "a sync returned zxid {zxid:#x} after {acknowledged:#x} had been acknowledged"
-        )),
-        false => Ok(()),
+    if zxid < acknowledged {
+        Err(format!("a sync returned zxid {zxid:#x} after {acknowledged:#x} had been acknowledged"))
+    } else {
+        Ok(())
     }
 }

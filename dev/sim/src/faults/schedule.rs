@@ -397,9 +397,10 @@ fn disk_fault(random: &mut Random, server: u64) -> Fault {
 
 fn general_fault(random: &mut Random, servers: u64) -> Fault {
     // Occasionally include the spare servers, which may have joined by then.
-    let server = match random.one_in(6) {
-        true => 1 + random.below(servers + SPARES),
-        false => 1 + random.below(servers),
+    let server = if random.one_in(6) {
+        1 + random.below(servers + SPARES)
+    } else {
+        1 + random.below(servers)
     };
     let down_ms = 100 + random.below(5000);
     let duration_ms = 200 + random.below(6000);

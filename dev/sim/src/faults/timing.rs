@@ -183,8 +183,9 @@ fn links(random: &mut Random, server: Target) -> Links {
 /// session timeout.
 pub(super) fn late_client(random: &mut Random) -> Delay {
     let (client, duration_ms) = (random.below(CLIENTS) as usize, 200 + random.below(1800));
-    match random.one_in(2) {
-        true => Delay::HoldClient { client, duration_ms },
-        false => Delay::HoldReplies { client, duration_ms },
+    if random.one_in(2) {
+        Delay::HoldClient { client, duration_ms }
+    } else {
+        Delay::HoldReplies { client, duration_ms }
     }
 }

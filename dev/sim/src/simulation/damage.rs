@@ -128,9 +128,10 @@ impl Simulation {
         let newest = segment.records.last()?;
         let (start, record) = if is_last { newest } else { self.random.pick(&segment.records) };
         let start = *start as usize;
-        let offset = match !is_last && self.random.one_in(5) {
-            true => self.random.below(64) as usize,
-            false => start + self.random.below((RECORD_HEAD + record.data.len()) as u64) as usize,
+        let offset = if !is_last && self.random.one_in(5) {
+            self.random.below(64) as usize
+        } else {
+            start + self.random.below((RECORD_HEAD + record.data.len()) as u64) as usize
         };
         let head = disk.contents(&segment.path)?.get(start..start + RECORD_HEAD)?.to_vec();
         Some((segment.path, offset, Some((start, head))))

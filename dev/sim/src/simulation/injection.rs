@@ -242,9 +242,10 @@ impl Simulation {
     /// Restarts a server gracefully, or starts it if it has never run.
     fn restart(&mut self, id: u64) {
         let now_ms = self.now_ms;
-        match self.server(id).was_started() {
-            true => self.inject_into_server(Fault::Restart { server: id, down_ms: 100 }),
-            false => self.server(id).next_start = Some((now_ms, CrashKind::Process)),
+        if self.server(id).was_started() {
+            self.inject_into_server(Fault::Restart { server: id, down_ms: 100 })
+        } else {
+            self.server(id).next_start = Some((now_ms, CrashKind::Process));
         }
     }
 
@@ -284,15 +285,12 @@ impl Simulation {
     pub(super) fn kill_client(&mut self, client: usize, keeps_power: bool) {
         let next = self.start_client(client as u64);
         let (actor, host) = std::mem::replace(&mut self.clients[client], next);
-        match keeps_power {
-            true => {
-                drop(actor);
-                self.network.process_ended(host);
-            }
-            false => {
-                self.network.power_lost(host);
-                drop(actor);
-            }
+        if keeps_power {
+            drop(actor);
+            self.network.process_ended(host);
+        } else {
+            self.network.power_lost(host);
+            drop(actor);
         }
     }
 

@@ -240,9 +240,10 @@ impl Network {
                 connection.reset();
             }
             for (pipe, direction) in connection.pipes.iter_mut().zip([(a, b), (b, a)]) {
-                let obstacle = match cuts.contains(&direction) {
-                    true => Some(Obstacle::Stuck),
-                    false => obstacles.get(&direction).copied(),
+                let obstacle = if cuts.contains(&direction) {
+                    Some(Obstacle::Stuck)
+                } else {
+                    obstacles.get(&direction).copied()
                 };
                 pipe.deliver(now_ms, obstacle, random);
             }

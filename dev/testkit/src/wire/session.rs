@@ -225,13 +225,12 @@ impl Session {
 
     fn reply_to(&mut self, xid: i32) -> Result<Reply, ConnectionError> {
         let reply = self.reply()?;
-        match reply.xid == xid {
-            true => Ok(reply),
-            false => {
-                let message =
-                    format!("expected the reply to xid {xid}, but received xid {}", reply.xid);
-                Err(ConnectionError::Broken(message))
-            }
+        if reply.xid == xid {
+            Ok(reply)
+        } else {
+            let message =
+                format!("expected the reply to xid {xid}, but received xid {}", reply.xid);
+            Err(ConnectionError::Broken(message))
         }
     }
 

@@ -39,9 +39,12 @@ pub(crate) fn run(args: Args) -> Result<()> {
         return Ok(());
     }
     let mut steps = Steps::new(if args.test { 4 } else { 2 });
-    build(&mut steps, || match args.release {
-        true => workspace::release_packages(&["pinfold-node", "pinfold"]),
-        false => workspace::library("pinfold-node"),
+    build(&mut steps, || {
+        if args.release {
+            workspace::release_packages(&["pinfold-node", "pinfold"])
+        } else {
+            workspace::library("pinfold-node")
+        }
     })?;
     if !args.test {
         return Ok(());

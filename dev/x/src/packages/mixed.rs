@@ -20,9 +20,10 @@ const SETTINGS: &str = "snapCount=10\npinfold.digestEvery=5\n4lw.commands.whitel
 /// Returns this machine's program and the target's. This machine's program comes from its archive
 /// if the output directory has one, and from the development build otherwise.
 fn programs(job: &Job) -> Result<[PathBuf; 2]> {
-    let local = match archive::file(job, &program::name(Target::HOST)).is_file() {
-        true => program::unpack(job, Target::HOST)?,
-        false => workspace::server_binary()?,
+    let local = if archive::file(job, &program::name(Target::HOST)).is_file() {
+        program::unpack(job, Target::HOST)?
+    } else {
+        workspace::server_binary()?
     };
     Ok([local, job.launcher(&program::unpack(job, job.target)?)?])
 }

@@ -8,11 +8,11 @@ use cargo_metadata::DependencyKind;
 /// crates that it is allowed to depend on.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("core/proto", &[]),
-    ("core/storage", &[]),
+    ("core/storage", &["core/system"]),
     ("core/system", &[]),
     ("core/state", &["core/proto"]),
     // Replication accesses storage only through a trait that it defines itself.
-    ("core/replication", &[]),
+    ("core/replication", &["core/system"]),
     ("core/client", &["core/proto", "core/system"]),
     ("core/recipes", &["core/client", "core/system"]),
     (
@@ -43,9 +43,9 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     ("bindings/glue", &["core/client", "core/recipes", "core/system", "server"]),
-    ("bindings/c", &["bindings/glue"]),
-    ("bindings/python", &["bindings/glue"]),
-    ("bindings/node", &["bindings/glue"]),
+    ("bindings/c", &["bindings/glue", "core/system"]),
+    ("bindings/python", &["bindings/glue", "core/system"]),
+    ("bindings/node", &["bindings/glue", "core/system"]),
     ("bindings/uniffi", &["bindings/glue"]),
     ("examples", &["core/client", "core/recipes", "server"]),
 ];
@@ -80,9 +80,10 @@ fn violation(from: &str, to: &str, is_dev_dependency: bool) -> Option<String> {
     let Some((_, allowed)) = MAY_IMPORT.iter().find(|(known, _)| *known == from) else {
         return Some(format!("{from}: the crate is missing from MAY_IMPORT in dev/x"));
     };
-    let is_allowed = match is_dev_dependency {
-        true => to == TESTKIT || !to.starts_with(DEVELOPMENT),
-        false => allowed.contains(&to),
+    let is_allowed = if is_dev_dependency {
+        to == TESTKIT || !to.starts_with(DEVELOPMENT)
+    } else {
+        allowed.contains(&to)
     };
     (!is_allowed).then(|| format!("{from}/Cargo.toml: must not depend on {to}"))
 }

@@ -32,7 +32,6 @@ const LAYERS: &[(&str, &[&str])] = &[
         "server/src",
         &[
             "error",
-            "lock",
             "date",
             "environment",
             "statistics",

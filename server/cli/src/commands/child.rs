@@ -76,9 +76,10 @@ pub(crate) fn check_program_exists(argv: &[OsString]) -> Result<(), Failure> {
 /// A process that is started through this path has the name `exe`. As a result, the guard processes
 /// survive if a user kills every process named `pinfold`.
 pub(crate) fn self_exe() -> io::Result<PathBuf> {
-    match cfg!(target_os = "linux") {
-        true => Ok(PathBuf::from("/proc/self/exe")),
-        false => std::env::current_exe(),
+    if cfg!(target_os = "linux") {
+        Ok(PathBuf::from("/proc/self/exe"))
+    } else {
+        std::env::current_exe()
     }
 }
 

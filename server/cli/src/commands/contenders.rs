@@ -115,9 +115,8 @@ pub(crate) async fn list(args: &InspectArgs) -> Result<u8, Failure> {
             Ok(contenders) => contenders,
             Err(failure) => return Err(add_path_context(client, raw_path, failure).await),
         };
-        let line = |entry: &Contender| match json {
-            true => format!("{}\n", entry.to_json()),
-            false => format!("{entry}\n"),
+        let line = |entry: &Contender| {
+            if *json { format!("{}\n", entry.to_json()) } else { format!("{entry}\n") }
         };
         write_stdout(&contenders.iter().map(line).collect::<String>()).map(|_| 0)
     };

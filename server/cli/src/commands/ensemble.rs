@@ -104,16 +104,13 @@ async fn members(arguments: &Members) -> Result<u8, Failure> {
         list.report_unlocated();
         let mut output = String::new();
         for (server, mode) in list.servers.iter().zip(list.modes().await) {
-            output += &match arguments.json {
-                true => {
-                    let mut object = server.to_json();
-                    object["mode"] = json!(mode);
-                    format!("{object}\n")
-                }
-                false => {
-                    let mode = mode.as_deref().unwrap_or("?");
-                    format!("{}  {mode:10} {}\n", server.name(), server.description())
-                }
+            output += &if arguments.json {
+                let mut object = server.to_json();
+                object["mode"] = json!(mode);
+                format!("{object}\n")
+            } else {
+                let mode = mode.as_deref().unwrap_or("?");
+                format!("{}  {mode:10} {}\n", server.name(), server.description())
             };
         }
         write_stdout(&output)?;
@@ -159,9 +156,10 @@ async fn ensemble_leader(client: &Client, json: bool) -> Result<u8, Failure> {
         return Ok(1);
     };
     let server = &list.servers[index];
-    let output = match json {
-        true => server.to_json().to_string(),
-        false => format!("{}  {}", server.name(), server.description()),
+    let output = if json {
+        server.to_json().to_string()
+    } else {
+        format!("{}  {}", server.name(), server.description())
     };
     write_stdout(&format!("{output}\n")).map(|_| 0)
 }
@@ -186,9 +184,8 @@ async fn election_leader(client: &Client, path: &str) -> Result<Option<Value>, F
 
 async fn reconfig(arguments: &Reconfig) -> Result<u8, Failure> {
     let Reconfig { add, remove, members, expected, json, session } = arguments;
-    let line = |entry: &String| match entry.starts_with("server.") {
-        true => entry.clone(),
-        false => format!("server.{entry}"),
+    let line = |entry: &String| {
+        if entry.starts_with("server.") { entry.clone() } else { format!("server.{entry}") }
     };
     let joined = |entries: &[String], separator: &str| {
         let lines: Vec<String> = entries.iter().map(line).collect();
@@ -214,10 +211,7 @@ async fn reconfig(arguments: &Reconfig) -> Result<u8, Failure> {
         let (data, _) = client.reconfig(change).await?;
         let config = String::from_utf8_lossy(&data);
         let lines: Vec<String> = config.lines().map(text::line).collect();
-        let output = match json {
-            true => json!({ "members": lines }).to_string(),
-            false => lines.join("\n"),
-        };
+        let output = if *json { json!({ "members": lines }).to_string() } else { lines.join("\n") };
         write_stdout(&format!("{output}\n")).map(|_| 0)
     };
     session.run(work).await

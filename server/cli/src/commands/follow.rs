@@ -187,9 +187,10 @@ impl Mirror {
         let mut states = self.source.states();
         states.mark_unchanged();
         // Set the watch before reading the tree, so that we don't miss any change.
-        let watch = match once {
-            true => None,
-            false => Some(self.source.add_watch("/", AddWatchMode::PersistentRecursive).await?),
+        let watch = if once {
+            None
+        } else {
+            Some(self.source.add_watch("/", AddWatchMode::PersistentRecursive).await?)
         };
         self.reconcile().await?;
         if !std::mem::replace(&mut self.has_copied, true) {

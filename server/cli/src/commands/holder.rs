@@ -34,9 +34,10 @@ async fn describe(client: &Client, participants: &[Participant]) -> Result<Optio
         None => return Ok(None),
     };
     let name = std::str::from_utf8(&first.data).map(str::trim).unwrap_or_default();
-    let name = match name.is_empty() || name.contains(char::is_control) {
-        true => format!("session {:#x}", stat.ephemeral_owner),
-        false => name.to_owned(),
+    let name = if name.is_empty() || name.contains(char::is_control) {
+        format!("session {:#x}", stat.ephemeral_owner)
+    } else {
+        name.to_owned()
     };
     let others = match holders.count() {
         0 => "holds the lock".to_owned(),

@@ -265,9 +265,10 @@ impl AnyLock {
 async fn acquire(arguments: &RunArgs, path: &str, client: &Client) -> Result<Hold, Failure> {
     let any_lock = AnyLock::new(arguments, path, client);
     let mut acquired = pin!(any_lock.acquire(identity(&arguments.data)));
-    let limit = match arguments.no_wait {
-        true => Some(Duration::ZERO),
-        false => arguments.wait.or(arguments.wait_ms.map(Duration::from_millis)),
+    let limit = if arguments.no_wait {
+        Some(Duration::ZERO)
+    } else {
+        arguments.wait.or(arguments.wait_ms.map(Duration::from_millis))
     };
     let Some(mut limit) = limit else { return Ok(acquired.await?) };
     loop {

@@ -364,16 +364,18 @@ fn submitted_line(
     has_key: bool,
     json: bool,
 ) -> String {
-    match json && has_key {
-        true => format!("{}\n", serde_json::json!({ "task": id.as_str(), "existed": existed })),
-        false => id_line(id, json),
+    if json && has_key {
+        format!("{}\n", serde_json::json!({ "task": id.as_str(), "existed": existed }))
+    } else {
+        id_line(id, json)
     }
 }
 
 fn id_line(task: &TaskId, json: bool) -> String {
-    match json {
-        true => format!("{}\n", serde_json::json!({ "task": task.as_str() })),
-        false => format!("{task}\n"),
+    if json {
+        format!("{}\n", serde_json::json!({ "task": task.as_str() }))
+    } else {
+        format!("{task}\n")
     }
 }
 
@@ -488,8 +490,8 @@ fn status_line(found: &TaskStatus, json: bool) -> String {
     let place = place.as_str();
     let cause = setback.as_ref().map(|(cause, _)| cause.as_str());
     let reason = setback.as_ref().map(|(_, reason)| reason);
-    let line = match json {
-        true => serde_json::json!({
+    let line = if json {
+        serde_json::json!({
             "task": task.as_str(),
             "place": place,
             "attempt": attempt,
@@ -498,14 +500,13 @@ fn status_line(found: &TaskStatus, json: bool) -> String {
             "reason": reason,
             "waits_for": waits_for,
         })
-        .to_string(),
-        false => {
-            let setback = cause.zip(reason).map(|(cause, reason)| format!("{cause}: {reason}"));
-            let columns = [&format!("{task}  {place}  attempt {attempt}"), worker];
-            let columns = columns.into_iter().chain(&setback).chain([waits_for]);
-            let columns = columns.filter(|column| !column.is_empty());
-            columns.map(|column| escape::line(column)).collect::<Vec<_>>().join("  ")
-        }
+        .to_string()
+    } else {
+        let setback = cause.zip(reason).map(|(cause, reason)| format!("{cause}: {reason}"));
+        let columns = [&format!("{task}  {place}  attempt {attempt}"), worker];
+        let columns = columns.into_iter().chain(&setback).chain([waits_for]);
+        let columns = columns.filter(|column| !column.is_empty());
+        columns.map(|column| escape::line(column)).collect::<Vec<_>>().join("  ")
     };
     format!("{line}\n")
 }

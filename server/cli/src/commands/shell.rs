@@ -197,10 +197,8 @@ impl Completer for ShellCompleter {
         let names = command.get_subcommands().map(|item| item.get_name().to_owned());
         let options = command.get_arguments().filter_map(|item| item.get_long());
         let options = options.map(|name| format!("--{name}"));
-        let mut found: Vec<String> = match prefix.starts_with('-') {
-            true => options.collect(),
-            false => names.collect(),
-        };
+        let mut found: Vec<String> =
+            if prefix.starts_with('-') { options.collect() } else { names.collect() };
         found.retain(|item| item.starts_with(prefix));
         Ok((start, found))
     }

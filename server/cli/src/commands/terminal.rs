@@ -87,9 +87,10 @@ impl Terminal {
             // `SIGTTIN` has stopped the other processes in pinfold's group. If we can take the
             // terminal back from the program, we resume them. Otherwise we stop the program too, so
             // that the whole job is stopped.
-            let _ = match self.take_back() {
-                true => kill(Pid::from_raw(0), Signal::SIGCONT),
-                false => killpg(self.program, Signal::SIGTSTP),
+            let _ = if self.take_back() {
+                kill(Pid::from_raw(0), Signal::SIGCONT)
+            } else {
+                killpg(self.program, Signal::SIGTSTP)
             };
         }
     }
@@ -129,10 +130,8 @@ impl Terminal {
 /// We use `SIGTTOU` because pinfold has handlers for `SIGTSTP` and `SIGTTIN`. Unlike `SIGSTOP`,
 /// `SIGTTOU` has no effect if there is no shell to resume the job.
 pub(crate) fn suspend(whole_group: bool) {
-    let _ = match whole_group {
-        true => kill(Pid::from_raw(0), Signal::SIGTTOU),
-        false => raise(Signal::SIGTTOU),
-    };
+    let _ =
+        if whole_group { kill(Pid::from_raw(0), Signal::SIGTTOU) } else { raise(Signal::SIGTTOU) };
 }
 
 /// Makes `group` the foreground process group of `terminal`.

@@ -175,11 +175,10 @@ async fn list_with_stats(
 /// Fails if `acl` contains a masked password hash, because such an ACL cannot be copied. The server
 /// masks the hashes if the client lacks permission to change the ACL.
 pub(super) fn reject_masked_acl(path: &str, acl: &[Acl]) -> Result<(), Failure> {
-    match acl.iter().any(|acl| acl.id.scheme == "digest" && acl.id.id.ends_with(":x")) {
-        false => Ok(()),
-        true => {
-            let reason = "cannot read the password hashes in its ACL without admin permission";
-            Err(copy::failure_at(path, &format!("{reason}; see --auth")))
-        }
+    if acl.iter().any(|acl| acl.id.scheme == "digest" && acl.id.id.ends_with(":x")) {
+        let reason = "cannot read the password hashes in its ACL without admin permission";
+        Err(copy::failure_at(path, &format!("{reason}; see --auth")))
+    } else {
+        Ok(())
     }
 }

@@ -124,9 +124,10 @@ fn extend(
     }
     let is_running = is_data_directory(&source).then(|| has_running_server(&source));
     let copying = show_size(folder.to_owned());
-    let report = match is_data_directory(&source) {
-        true => back_up(Arc::new(OsFileSystem), &source, folder)?,
-        false => copy_backup(&source, folder)?,
+    let report = if is_data_directory(&source) {
+        back_up(Arc::new(OsFileSystem), &source, folder)?
+    } else {
+        copy_backup(&source, folder)?
     };
     drop(copying);
     copy_id(directory, folder)?;

@@ -86,9 +86,10 @@ impl Output {
 
     /// Prints `item` on a line of its own.
     pub(crate) fn print(&mut self, item: &(impl Serialize + Display)) -> Result<(), OfflineError> {
-        self.lines += &match self.json {
-            true => serde_json::to_string(item).map_err(io::Error::from)?,
-            false => item.to_string(),
+        self.lines += &if self.json {
+            serde_json::to_string(item).map_err(io::Error::from)?
+        } else {
+            item.to_string()
         };
         self.lines.push('\n');
         if self.lines.len() >= BUFFER_BYTES {

@@ -257,9 +257,10 @@ fn compare_nodes(
             return report(out, znode.path, "left", Vec::new());
         };
         let other = Znode::new(&znode.path, node);
-        match znode == other {
-            true => Ok(()),
-            false => report(out, znode.path.clone(), "both", znode.differences(&other)),
+        if znode == other {
+            Ok(())
+        } else {
+            report(out, znode.path.clone(), "both", znode.differences(&other))
         }
     })?;
     each_node(right, |znode| match left.node_at(&znode.path) {

@@ -44,10 +44,7 @@ where
         // Don't let the logger report its own write errors. If writing to standard error fails, the
         // logger would write the report to standard error too, and that second write would panic.
         .log_internal_errors(false);
-    match json::is_json_log() {
-        true => logger.event_format(json::JsonFormat).init(),
-        false => logger.init(),
-    }
+    if json::is_json_log() { logger.event_format(json::JsonFormat).init() } else { logger.init() }
 }
 
 /// Removes the middle of a text that has more than `limit` bytes. Both ends are kept, because

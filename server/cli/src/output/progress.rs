@@ -3,9 +3,11 @@
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+
+use pinfold_system::internal::lock;
 
 use super::STDERR_IS_TERMINAL;
 
@@ -75,7 +77,7 @@ impl Drop for Progress {
 
 /// Erases the progress line. It is not drawn again until the returned guard is dropped.
 pub(super) fn erase() -> MutexGuard<'static, usize> {
-    let mut width = WIDTH.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut width = lock(&WIDTH);
     if *width > 0 {
         let blank = " ".repeat(std::mem::take(&mut *width));
         let _ = io::stderr().write_all(format!("\r{blank}\r").as_bytes());
@@ -89,7 +91,7 @@ fn draw(line: &str) {
     if foreground.is_ok_and(|group| group != rustix::process::getpgrp()) {
         return;
     }
-    let mut width = WIDTH.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut width = lock(&WIDTH);
     *width = line.len().max(*width);
     let _ = io::stderr().write_all(format!("\r{line:0$}", *width).as_bytes());
 }

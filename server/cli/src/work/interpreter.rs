@@ -136,13 +136,14 @@ async fn find_python(arguments: &WorkArgs) -> Result<PathBuf, Failure> {
         }
     }
     let tried: Vec<_> = candidates.iter().map(|python| python.display().to_string()).collect();
-    Err(match tried.is_empty() {
-        true => Failure::ProgramNotFound("cannot find python3; name it with --python".to_owned()),
-        false => Failure::System(format!(
+    Err(if tried.is_empty() {
+        Failure::ProgramNotFound("cannot find python3; name it with --python".to_owned())
+    } else {
+        Failure::System(format!(
             "the pinfold package is not installed for {}; install it with pip, or name another \
              interpreter with --python",
             tried.join(" or ")
-        )),
+        ))
     })
 }
 

@@ -6,11 +6,12 @@ mod outboxes;
 mod tasks;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use pinfold_recipes::outbox::OutboxStats;
 use pinfold_server::exposition::{Exposition, Family};
+use pinfold_system::internal::lock;
 use pinfold_system::private_memory;
 use rustix::process::Pid;
 use tokio::time::Instant;
@@ -79,7 +80,7 @@ impl Monitor {
     }
 
     fn lock(&self) -> Option<MutexGuard<'_, Observations>> {
-        Some(self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
+        Some(lock(self.0.as_ref()?))
     }
 
     /// Replaces the status. `status` is only called if it is needed.

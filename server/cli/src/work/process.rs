@@ -331,9 +331,10 @@ impl Process {
             self.emit(ProcessEvent::Message(ChildMessage::parse(&line, is_first)?)).await;
         }
         self.scanned = self.socket.input.len();
-        match self.socket.input.len() > MAX_MESSAGE_BYTES {
-            true => Err(format!("sent a result of more than {} MiB", MAX_MESSAGE_BYTES >> 20)),
-            false => Ok(()),
+        if self.socket.input.len() > MAX_MESSAGE_BYTES {
+            Err(format!("sent a result of more than {} MiB", MAX_MESSAGE_BYTES >> 20))
+        } else {
+            Ok(())
         }
     }
 

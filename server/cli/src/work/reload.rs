@@ -61,9 +61,10 @@ impl SourceWatcher {
         let (sender, events) = unbounded_channel();
         let config = Config::default().with_event_kinds(EventKindMask::CORE);
         let handler = move |event| drop(sender.send(event));
-        let watcher: Box<dyn Watcher> = match polls {
-            true => Box::new(PollWatcher::new(handler, config.with_poll_interval(POLL_INTERVAL))?),
-            false => Box::new(RecommendedWatcher::new(handler, config)?),
+        let watcher: Box<dyn Watcher> = if polls {
+            Box::new(PollWatcher::new(handler, config.with_poll_interval(POLL_INTERVAL))?)
+        } else {
+            Box::new(RecommendedWatcher::new(handler, config)?)
         };
         let mut sources = SourceWatcher {
             watcher,

@@ -252,9 +252,12 @@ impl<'a> Supervisor<'a> {
 
     fn on_worker_event(&mut self, event: Option<WorkerEvent>) {
         let (now, Some(connection)) = (Instant::now(), &self.connection) else { return };
-        let retry_at = || match connection.host.is_in_outage() {
-            true => connection.host.handler_deadline(),
-            false => now + LOST_TASK_TIME,
+        let retry_at = || {
+            if connection.host.is_in_outage() {
+                connection.host.handler_deadline()
+            } else {
+                now + LOST_TASK_TIME
+            }
         };
         match event {
             Some(WorkerEvent::Assigned(task)) => match connection.host.terms(&task) {

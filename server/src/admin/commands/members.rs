@@ -37,10 +37,8 @@ pub(super) fn voting_view(shared: &Shared) -> Fields {
     if shared.config.is_distributed() {
         let members = shared.members().members;
         for (id, member) in members.iter().filter(|(_, member)| !member.is_observer) {
-            let client = match *id == shared.id {
-                true => Some(&shared.config.listen),
-                false => member.client.as_ref(),
-            };
+            let client =
+                if *id == shared.id { Some(&shared.config.listen) } else { member.client.as_ref() };
             let endpoints = member.places();
             let elections =
                 endpoints.iter().map(|endpoint| address(endpoint, endpoint.election_port));

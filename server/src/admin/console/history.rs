@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use pinfold_system::internal::lock;
 use serde_json::{Value, json};
 
-use crate::lock::lock;
 use crate::shared::Shared;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);

@@ -99,9 +99,10 @@ impl ConsoleUser {
 
     /// Rejects a request that names a hidden path.
     pub(super) fn check_path(&self, shared: &Shared, path: &str) -> Result<(), HttpError> {
-        match self.is_hidden(&shared.state(), path) {
-            true => Err((StatusCode::FORBIDDEN, format!("this user has no access to {path}"))),
-            false => Ok(()),
+        if self.is_hidden(&shared.state(), path) {
+            Err((StatusCode::FORBIDDEN, format!("this user has no access to {path}")))
+        } else {
+            Ok(())
         }
     }
 }

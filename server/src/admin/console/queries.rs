@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::StatusCode;
 use pinfold_proto::{Perms, WatcherType};
 use pinfold_state::{Node, Owner, StateMachine, acl};
+use pinfold_system::internal::lock;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -17,7 +18,6 @@ use super::permissions::ConsoleUser;
 use crate::admin::commands::Query;
 use crate::admin::four_letter::{clients, data_directories, dump};
 use crate::admin::process;
-use crate::lock::lock;
 use crate::message::Message;
 use crate::shared::Shared;
 
@@ -42,12 +42,11 @@ fn readable<'a>(
 ) -> Result<&'a Node, HttpError> {
     let missing = || (StatusCode::NOT_FOUND, format!("{path} does not exist"));
     let node = state.node_at(path).ok_or_else(missing)?;
-    match acl::allows(&node.acl, Perms::READ, &user.ids) {
-        true => Ok(node),
-        false => {
-            let message = format!("the ACL of {path} denies read access; log in to read it");
-            Err((StatusCode::FORBIDDEN, message))
-        }
+    if acl::allows(&node.acl, Perms::READ, &user.ids) {
+        Ok(node)
+    } else {
+        let message = format!("the ACL of {path} denies read access; log in to read it");
+        Err((StatusCode::FORBIDDEN, message))
     }
 }
 
@@ -186,9 +185,12 @@ pub(super) async fn ensemble(shared: &Shared) -> Value {
     let reachable = lock(&shared.reachable).clone();
     let synced = (mode == Some("leader")).then(|| shared.synced_members());
     // Only the leader knows whether another member is in sync.
-    let is_synced = |id| match id == shared.id {
-        true => Some(mode.is_some() && !shared.is_read_only()),
-        false => synced.as_ref().map(|synced| synced.contains(&id)),
+    let is_synced = |id| {
+        if id == shared.id {
+            Some(mode.is_some() && !shared.is_read_only())
+        } else {
+            synced.as_ref().map(|synced| synced.contains(&id))
+        }
     };
     let [snapshots, log] = data_directories(&shared.config);
     let members = shared.members().members;

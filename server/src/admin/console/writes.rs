@@ -59,9 +59,10 @@ impl WriteRequest {
         };
         Ok(match self {
             WriteRequest::Create { path, data: text, sequential } => {
-                let mode = match sequential {
-                    true => CreateMode::PersistentSequential,
-                    false => CreateMode::Persistent,
+                let mode = if sequential {
+                    CreateMode::PersistentSequential
+                } else {
+                    CreateMode::Persistent
                 };
                 Op::Create {
                     acl: inherited_acl(shared, &path),

@@ -13,11 +13,11 @@ use pinfold_client::Error;
 use pinfold_proto::Id;
 use pinfold_recipes::inspect::{BacklogCount, Inspector, QueueSurvey, QueueTotals};
 use pinfold_state::acl::SUPER_SCHEME;
+use pinfold_system::internal::lock;
 use tokio::time::{Instant, sleep};
 
 use super::is_serving;
 use crate::admin::console::CallerTree;
-use crate::lock::lock;
 use crate::shared::Shared;
 use crate::statistics::exposition::{Exposition, Family};
 
@@ -237,9 +237,10 @@ impl QueueMetrics {
             let limit = self.shared.settings.metrics_queues;
             let tree = CallerTree { shared: &self.shared, ids: &[Id::new(SUPER_SCHEME, "")] };
             let next = tree.discover(None, limit, |root, _| {
-                match root.len() <= MAX_PATH_BYTES {
-                    true => roots.push(root.to_owned()),
-                    false => is_truncated = true,
+                if root.len() <= MAX_PATH_BYTES {
+                    roots.push(root.to_owned())
+                } else {
+                    is_truncated = true;
                 }
                 Ok(())
             });

@@ -4,8 +4,9 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use pinfold_system::internal::lock;
+
 use crate::admin::process::directory_size;
-use crate::lock::lock;
 use crate::peers::Connector;
 use crate::security::tls::TlsServer;
 use crate::shared::Shared;

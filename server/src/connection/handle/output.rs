@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use pinfold_proto::ErrorCode;
+use pinfold_system::internal::lock;
 use tokio::io::AsyncWrite;
 use tokio::sync::futures::Notified;
 use tokio::time::Instant;
@@ -22,7 +23,6 @@ use super::{Connection, MAX_PREALLOCATION};
 use crate::connection::budget::Charge;
 use crate::connection::reply;
 use crate::environment::Controls;
-use crate::lock::lock;
 
 /// The maximum number of bytes that the calling thread writes itself. The calling thread has other
 /// clients to serve, so it leaves larger output to the connection's task.

@@ -63,7 +63,7 @@ impl AsyncWrite for RecordPerFrame {
             }
             // Each call encrypts its bytes at once. It accepts none if the send buffer is full.
             let count = writer.write(&rest[..rest.len().min(*remaining)])?;
-            *remaining = *remaining - count;
+            *remaining -= count;
             rest = &rest[count..];
             if count == 0 || rest.is_empty() {
                 break;

@@ -4,6 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use pinfold_system::internal::lock;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::sign::CertifiedKey;
 use x509_cert::certificate::{CertificateInner, Raw};
@@ -12,7 +13,6 @@ use x509_cert::time::Validity;
 
 use super::{Settings, identity, provider, separate_key};
 use crate::error::ServerError;
-use crate::lock::lock;
 
 /// Builds a configuration that presents the given certificate.
 type Build<T> = fn(&Settings, CertifiedKey) -> Result<T, ServerError>;
@@ -81,9 +81,10 @@ impl<T> Loaded<T> {
     fn describe_invalid(&self, settings: &Settings, now: Duration) -> Option<String> {
         let (at, Validity { not_before, not_after, .. }) = self.first_invalid(now)?;
         let path = settings.key_store.location.as_ref()?.display();
-        let problem = match now < not_before.to_unix_duration() {
-            true => format!("is not valid before {not_before}"),
-            false => format!("expired at {not_after}"),
+        let problem = if now < not_before.to_unix_duration() {
+            format!("is not valid before {not_before}")
+        } else {
+            format!("expired at {not_after}")
         };
         Some(format!("certificate {} of the chain in {path} {problem}", at + 1))
     }

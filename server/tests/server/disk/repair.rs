@@ -40,9 +40,12 @@ pub(super) fn truncate(path: &Path, size: u64) {
 /// Returns the contents of all files under `dir`, except for the lock file.
 pub(super) fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    let read = |path: PathBuf| match path.is_dir() {
-        true => contents(&path),
-        false => [(path.clone(), fs::read(path).unwrap())].into(),
+    let read = |path: PathBuf| {
+        if path.is_dir() {
+            contents(&path)
+        } else {
+            [(path.clone(), fs::read(path).unwrap())].into()
+        }
     };
     paths.filter(|path| !path.ends_with("pinfold.lock")).flat_map(read).collect()
 }

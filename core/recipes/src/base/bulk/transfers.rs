@@ -10,7 +10,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use pinfold_client::ErrorCode::{NoNode, QuotaExceeded};
 use pinfold_client::{
     Client, Error, MultiOp, MultiResult, Outcome, Pending, ReadOp, ReadResult, SessionState, Stat,
 };
+use pinfold_system::internal::lock;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -65,18 +66,20 @@ pub(crate) fn is_paced(ops: &[MultiOp]) -> bool {
 
 /// Applies `ops` like [`Client::multi`]. Large ones wait until the connection has room.
 pub(crate) fn multi(client: &Client, ops: Vec<MultiOp>) -> PendingWrite {
-    match is_paced(&ops) {
-        true => Either::Left(queue_write(client, ops, None)),
-        false => Either::Right(client.multi(ops)),
+    if is_paced(&ops) {
+        Either::Left(queue_write(client, ops, None))
+    } else {
+        Either::Right(client.multi(ops))
     }
 }
 
 /// Applies `ops` like [`multi`], but after the session's earlier calls of this function.
 pub(crate) fn multi_in_order(client: &Client, ops: Vec<MultiOp>) -> PendingWrite {
     let unsent = client.session_local::<UnsentInOrder>();
-    match is_paced(&ops) || unsent.0.load(Ordering::Acquire) > 0 {
-        true => Either::Left(queue_write(client, ops, Some(Place::take(unsent)))),
-        false => Either::Right(client.multi(ops)),
+    if is_paced(&ops) || unsent.0.load(Ordering::Acquire) > 0 {
+        Either::Left(queue_write(client, ops, Some(Place::take(unsent))))
+    } else {
+        Either::Right(client.multi(ops))
     }
 }
 
@@ -167,7 +170,7 @@ struct Inbox(Mutex<Option<mpsc::UnboundedSender<Transfer>>>);
 impl Inbox {
     /// Passes a transfer to the pacer. Starts one if there is none, or if its runtime has ended.
     fn send(&self, transfer: Transfer) {
-        let mut slot = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = lock(&self.0);
         slot.take_if(|sender| sender.is_closed());
         let sender = slot.get_or_insert_with(|| {
             let (sender, transfers) = mpsc::unbounded_channel();

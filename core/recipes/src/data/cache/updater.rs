@@ -118,9 +118,10 @@ impl Updater {
                 } else if let Some(path) = self.begin_next_read() {
                     // Any of the znodes may have become large. While another read is in flight, the
                     // stat is therefore read first.
-                    match reads.is_empty() {
-                        true => (self.read_node(&path), path, None),
-                        false => (self.read_stat(&path), path, Some(0)),
+                    if reads.is_empty() {
+                        (self.read_node(&path), path, None)
+                    } else {
+                        (self.read_stat(&path), path, Some(0))
                     }
                 } else {
                     break;

@@ -2,12 +2,13 @@
 
 use std::future::{pending, ready};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorKind::ClaimLost;
 use pinfold_client::{Client, Error};
+use pinfold_system::internal::lock;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -245,7 +246,7 @@ impl Claim {
         if error.kind() == ClaimLost || classify(&error) == ErrorClass::Session {
             self.lost.store(true, Ordering::Release);
         } else {
-            let mut rejection = self.rejection.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut rejection = lock(&self.rejection);
             *rejection = Some(error.clone());
         }
         error
@@ -260,7 +261,7 @@ impl Claim {
         if !self.delivered.load(Ordering::Acquire) {
             return Some(Settlement::Returned);
         }
-        let rejection = self.rejection.lock().unwrap_or_else(PoisonError::into_inner);
+        let rejection = lock(&self.rejection);
         let reason = "the worker dropped the claim without settling it";
         let failure = match rejection.as_ref() {
             None => Failure::from(reason),
@@ -282,7 +283,7 @@ impl Claim {
     /// # Errors
     /// Returns an error if the session ends or the server rejects the request.
     pub async fn leave(self) -> Result<(), Error> {
-        let was_rejected = self.rejection.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        let was_rejected = lock(&self.rejection).is_some();
         match self.drop_settlement() {
             None => Ok(()),
             Some(settlement) if was_rejected => self.settle(settlement, ready(())).await,

@@ -5,9 +5,10 @@
 //! `TaskQueue` share one dispatcher, which chooses the task.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use pinfold_client::{Client, Error, SessionState};
+use pinfold_system::internal::lock;
 use tokio::sync::{OnceCell, mpsc, oneshot};
 
 use crate::base::in_transit::Transits;
@@ -68,7 +69,7 @@ impl Claimants {
     }
 
     fn slot(&self, worker: &str) -> Slot {
-        let mut registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut registered = lock(&self.registered);
         Arc::clone(registered.entry(worker.to_owned()).or_default())
     }
 
@@ -95,7 +96,7 @@ impl Claimants {
     /// Discards a registration whose znode has been deleted or replaced. The next claim then
     /// registers the worker again.
     fn discard_registration(&self, worker: &str, slot: &Slot) {
-        let mut registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut registered = lock(&self.registered);
         if registered.get(worker).is_some_and(|known| Arc::ptr_eq(known, slot)) {
             registered.remove(worker);
         }

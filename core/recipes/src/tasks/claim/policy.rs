@@ -5,9 +5,10 @@
 //! the others for a short time only.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use pinfold_system::internal::lock;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -38,7 +39,7 @@ pub(crate) struct ClaimTicket {
 impl ClaimTicket {
     /// Records how the worker tries to settle the claim.
     pub(crate) fn record(&self, settlement: &Settlement) {
-        if let Some(claim) = &mut *self.claim.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(claim) = &mut *lock(&self.claim) {
             claim.succeeded = match settlement {
                 Settlement::Done(_) | Settlement::Forwarded(_) => Some(true),
                 Settlement::Failed(_) => Some(false),
@@ -48,7 +49,7 @@ impl ClaimTicket {
     }
 
     pub(crate) fn end(&self) {
-        if let Some(claim) = self.claim.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(claim) = lock(&self.claim).take() {
             // Sending fails if the dispatcher has stopped.
             drop(self.ended.send(claim));
         }

@@ -11,11 +11,12 @@ pub(crate) mod rows;
 mod run_now;
 mod workflow;
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
+use pinfold_system::internal::lock;
 use tokio::time::{Instant, sleep};
 
 use self::cancellation::Cancellation;
@@ -109,7 +110,7 @@ impl TaskQueue {
 
     /// Returns the state for the current session, and resets it if the session has been replaced.
     fn inner(&self) -> Arc<Inner> {
-        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = lock(&self.inner);
         let client = inner.client.living();
         if client != inner.client {
             *inner = Arc::new(Inner::new(client, inner.layout.clone(), inner.sequencer.clone()));
@@ -254,7 +255,7 @@ impl TaskQueue {
     fn warn_if_unserved(&self, task: &TaskId) {
         let inner = self.inner();
         let now = Instant::now();
-        let mut last_check = inner.last_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_check = lock(&inner.last_check);
         if last_check.is_some_and(|last| now.duration_since(last) < UNSERVED_CHECK_INTERVAL) {
             return;
         }
@@ -505,7 +506,7 @@ impl TaskQueue {
     /// If the client is closed earlier, such a task uses an attempt as if its worker had crashed.
     pub async fn settled(&self) {
         // `Self::inner` would open a new session if this one has expired.
-        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let inner = lock(&self.inner).clone();
         if let Some(claimants) = inner.claimants.get() {
             claimants.settled().await;
         }

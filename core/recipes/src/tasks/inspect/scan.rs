@@ -89,9 +89,10 @@ impl<'a> Scan<'a> {
             self.refill()?;
             let heads = self.sources.iter_mut().map(|source| &mut source.buffered);
             let heads = heads.filter(|buffered| !buffered.is_empty());
-            let first = match self.is_descending {
-                true => heads.max_by(|left, right| left[0].id.cmp(&right[0].id)),
-                false => heads.min_by(|left, right| left[0].id.cmp(&right[0].id)),
+            let first = if self.is_descending {
+                heads.max_by(|left, right| left[0].id.cmp(&right[0].id))
+            } else {
+                heads.min_by(|left, right| left[0].id.cmp(&right[0].id))
             };
             let Some(record) = first.and_then(VecDeque::pop_front) else { break };
             if self.last.as_ref() != Some(&record.id) {

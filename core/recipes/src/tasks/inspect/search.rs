@@ -33,9 +33,10 @@ impl Inspector<'_> {
     /// because the console can cancel or delete the selected jobs.
     pub(super) fn selection_of(&self, query: &JobQuery) -> JobSelection {
         let JobQuery { states, task, error, message, search } = query;
-        let jobs = match states.is_empty() {
-            true => JobSelection::all(),
-            false => JobSelection::new(states.iter().copied()),
+        let jobs = if states.is_empty() {
+            JobSelection::all()
+        } else {
+            JobSelection::new(states.iter().copied())
         };
         let jobs = jobs.failure(error.clone(), message.clone()).text(search.clone());
         if task.is_none() {

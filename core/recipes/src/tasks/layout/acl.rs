@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use futures::future::{BoxFuture, Shared, WeakShared};
 use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth, ThrottledOp};
 use pinfold_client::internal::{InheritedAcl, has_default_acl};
 use pinfold_client::{Acl, Client, Error, MultiOp, Outcome, Perms};
+use pinfold_system::internal::lock;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Creator, Layout};
@@ -156,7 +157,7 @@ impl Layout {
         let Some(reason) = self.state().exposure.take() else { return };
         let warned = client.session_local::<Warned>();
         let root = self.root();
-        if warned.0.lock().unwrap_or_else(PoisonError::into_inner).insert(root.to_owned()) {
+        if lock(&warned.0).insert(root.to_owned()) {
             tracing::warn!(
                 root,
                 "the znodes that this client creates in the queue are open to everyone, because \
@@ -183,7 +184,7 @@ impl Layout {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.acl.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.acl.state)
     }
 
     /// Returns the read that is in progress, or starts one.

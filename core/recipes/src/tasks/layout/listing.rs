@@ -101,9 +101,10 @@ impl Listing {
     /// The call can be repeated after an error.
     pub(crate) async fn next(&mut self, client: &Client) -> Result<Option<Vec<CompactId>>, Error> {
         while self.needs_request() {
-            let reply = match self.is_descending {
-                true => client.get_children_before(&self.parent, &self.bound, self.page_len),
-                false => client.get_children_after(&self.parent, &self.bound, self.page_len),
+            let reply = if self.is_descending {
+                client.get_children_before(&self.parent, &self.bound, self.page_len)
+            } else {
+                client.get_children_after(&self.parent, &self.bound, self.page_len)
             };
             let (names, stat) = none_if_missing(reply.await)?.unwrap_or_default();
             self.receive(names, stat);

@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::ready;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt};
 use pinfold_client::{Client, Error, EventKind};
+use pinfold_system::internal::lock;
 use tokio::time::sleep;
 
 use super::pins::Pins;
@@ -71,7 +72,7 @@ impl ReceiptKeeper {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Notes that `task` has receipts.

@@ -12,10 +12,11 @@
 //! the parent znode, so that a new master knows whether it must *search* for such results.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use pinfold_client::{Error, EventKind};
+use pinfold_system::internal::lock;
 use rustc_hash::FxHashSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -75,7 +76,7 @@ impl Expiry {
     }
 
     fn written(&self) -> MutexGuard<'_, Vec<(TaskId, bool)>> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.written)
     }
 
     /// Notes a watch event for the record of `task`.

@@ -4,11 +4,12 @@
 //! record in a queue that has had a workflow.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use futures::future::join_all;
 use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error, EventKind};
+use pinfold_system::internal::lock;
 
 use crate::base::bulk;
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -59,7 +60,7 @@ impl FailedTasks {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Notes a watch event for the dead letter of `task`.

@@ -1,9 +1,10 @@
 //! The records that retention must keep, because an unfinished or a failed task needs them.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use pinfold_client::Stat;
+use pinfold_system::internal::lock;
 use rustc_hash::FxHashSet;
 use tokio::time::sleep;
 
@@ -77,7 +78,7 @@ impl State {
 
 impl Pins {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(super) fn pin(&self, task: CompactId) {

@@ -328,9 +328,10 @@ impl Scheduler {
         }
         if self.is_owner(worker, task) {
             self.deadlines.remove(task);
-            match self.backlog.contains(task) {
-                true => drop(self.owners.remove(task)),
-                false => self.owners.mark_former(task),
+            if self.backlog.contains(task) {
+                drop(self.owners.remove(task))
+            } else {
+                self.owners.mark_former(task)
             }
         }
     }

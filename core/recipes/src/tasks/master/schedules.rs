@@ -229,9 +229,10 @@ impl<'a> Submitter<'a> {
     /// the schedule has changed, as it has if the run was already submitted.
     fn update_ops(&self, name: &str, record: &ScheduleRecord, version: i32) -> Vec<MultiOp> {
         let planted = |failpoint| is_planted(self.client, failpoint);
-        let check = match planted(Failpoint::ScheduleWithoutLead) {
-            true => MultiOp::Check { path: "/".to_owned(), version: -1 },
-            false => self.check.clone(),
+        let check = if planted(Failpoint::ScheduleWithoutLead) {
+            MultiOp::Check { path: "/".to_owned(), version: -1 }
+        } else {
+            self.check.clone()
         };
         let version = if planted(Failpoint::ScheduleWithoutVersion) { -1 } else { version };
         let path = self.layout.schedule(name);

@@ -1,7 +1,9 @@
 //! Strategies that choose the worker for a task.
 
 use std::fmt::Debug;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+
+use pinfold_system::internal::lock;
 
 use crate::tasks::record::TaskId;
 
@@ -88,7 +90,7 @@ pub struct RoundRobin {
 
 impl Strategy for RoundRobin {
     fn choose(&self, _: &WaitingTask<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.last);
         let next = workers.iter().position(|w| w.worker > last.as_str()).unwrap_or(0);
         last.clear();
         last.push_str(workers.get(next)?.worker);

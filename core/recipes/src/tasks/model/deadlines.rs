@@ -237,9 +237,10 @@ impl Deadlines {
         let Some(earlier) = earlier.tracked.get(task).filter(is_same) else { return };
         match (earlier.stage, tracked.stage) {
             (Stage::Running { close, beat, .. }, _) => {
-                let beat = match reported > earlier.reported {
-                    true => limits.next_beat(now),
-                    false => beat.and_then(|at| at.checked_add(gap)),
+                let beat = if reported > earlier.reported {
+                    limits.next_beat(now)
+                } else {
+                    beat.and_then(|at| at.checked_add(gap))
                 };
                 let stage = Stage::Running { close, beat, missed_heartbeat: false };
                 self.insert(task, Tracked { worker, limits, reported, stage });

@@ -600,9 +600,10 @@ impl TaskOptions {
     /// Returns the longest delay between attempts. The default limit never shortens the first
     /// delay, but a limit that the caller has chosen does.
     fn backoff_cap_ms(&self) -> u64 {
-        match self.max_backoff_ms == TaskBackoff::default().cap {
-            true => self.max_backoff_ms.max(self.initial_backoff_ms),
-            false => self.max_backoff_ms,
+        if self.max_backoff_ms == TaskBackoff::default().cap {
+            self.max_backoff_ms.max(self.initial_backoff_ms)
+        } else {
+            self.max_backoff_ms
         }
     }
 

@@ -15,9 +15,10 @@ impl CancelledRun {
     /// `task` and the time of its creation.
     pub(crate) fn of(task: &TaskId, letter: &DeadHead, at: i64) -> Option<CancelledRun> {
         let is_cancelled = letter.cause == Cause::Cancelled && letter.failed_input.is_none();
-        match is_cancelled && !letter.worker.is_empty() && !letter.stopped {
-            true => Some(CancelledRun { task: CompactId::of(task)?, at }),
-            false => letter.task.as_ref()?.scheduling.cancelled_run,
+        if is_cancelled && !letter.worker.is_empty() && !letter.stopped {
+            Some(CancelledRun { task: CompactId::of(task)?, at })
+        } else {
+            letter.task.as_ref()?.scheduling.cancelled_run
         }
     }
 

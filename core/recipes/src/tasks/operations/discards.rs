@@ -8,10 +8,11 @@
 //! The list may include too much, in which case a dependent is refused or fails, but no work is
 //! repeated.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use pinfold_client::ErrorCode::BadVersion;
 use pinfold_client::{Client, Error};
+use pinfold_system::internal::lock;
 use serde::{Deserialize, Serialize};
 
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -122,7 +123,7 @@ struct Pending {
 
 impl DiscardLog {
     fn pending(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.pending)
     }
 
     /// Records that `tasks` are about to be deleted without a result, and retries after a

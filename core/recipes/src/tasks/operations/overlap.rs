@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use pinfold_client::{Client, Error, MultiResult, Outcome};
+use pinfold_system::internal::lock;
 use tokio::sync::Semaphore;
 
 use crate::base::bulk::window;
@@ -124,6 +125,6 @@ impl<'a> LatestTasks<'a> {
     }
 
     fn by_schedule(&self) -> MutexGuard<'_, BTreeMap<String, TaskId>> {
-        self.by_schedule.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.by_schedule)
     }
 }

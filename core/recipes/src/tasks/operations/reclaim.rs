@@ -113,9 +113,10 @@ impl Reclaim<'_> {
                 return Ok(Reclaimed::Started);
             }
             if let Some(marked) = MarkedTask::decode(task, worker, &data, &stat) {
-                match Box::pin(marked.end((client, layout), &self.guard, false)).await? {
-                    true => return Ok(Reclaimed::Returned),
-                    false => continue,
+                if Box::pin(marked.end((client, layout), &self.guard, false)).await? {
+                    return Ok(Reclaimed::Returned);
+                } else {
+                    continue;
                 }
             }
             let mut ops = self.guard.clone();

@@ -137,9 +137,10 @@ impl<'a> Scan<'a> {
                 return Ok(None);
             }
             let Page { tasks, numbers, .. } = self.list_exactly().await?;
-            match self.is_descending {
-                true => self.numbers.end = numbers.start,
-                false => self.numbers.start = numbers.end,
+            if self.is_descending {
+                self.numbers.end = numbers.start;
+            } else {
+                self.numbers.start = numbers.end;
             }
             let is_wanted = |number: u64| {
                 numbers.contains(&number) && self.only.iter().all(|only| only.contains(&number))
@@ -371,9 +372,10 @@ impl<'a> Scan<'a> {
         let parent = self.parent(place);
         let Range { start, end } = self.numbers;
         let page_len = u16::try_from(end - start).unwrap_or(u16::MAX).min(self.page_len);
-        let mut listing = match self.is_descending {
-            true => Listing::descending(parent, page_len).ending_before(end),
-            false => Listing::ascending(parent, page_len).starting_at(start),
+        let mut listing = if self.is_descending {
+            Listing::descending(parent, page_len).ending_before(end)
+        } else {
+            Listing::ascending(parent, page_len).starting_at(start)
         };
         let mut tasks = Vec::new();
         while let Some(page) = listing.next(self.client).await? {

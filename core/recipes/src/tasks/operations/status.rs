@@ -7,12 +7,13 @@ mod selection;
 mod workflow;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use futures::future::{FutureExt, try_join_all};
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error, Stat};
+use pinfold_system::internal::lock;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
@@ -86,7 +87,7 @@ struct CapableWorkers(Mutex<HashMap<String, String>>);
 
 impl CapableWorkers {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -426,9 +426,10 @@ pub(crate) fn check_payload_of_batch(
 /// Fails if the queue has run out of task numbers.
 pub(crate) async fn new_task_path(client: &Client, layout: &Layout) -> Result<String, Error> {
     let checkpoint = open_queue(client, layout, false).await?;
-    match checkpoint.numbering().is_exhausted(checkpoint.next_number(), LAST_SEQUENCE) {
-        true => Err(numbers_exhausted(layout)),
-        false => Ok(checkpoint.numbering().new_task_path(layout)),
+    if checkpoint.numbering().is_exhausted(checkpoint.next_number(), LAST_SEQUENCE) {
+        Err(numbers_exhausted(layout))
+    } else {
+        Ok(checkpoint.numbering().new_task_path(layout))
     }
 }
 

@@ -39,11 +39,12 @@ impl RowId {
     /// Returns `INVALID_ARGUMENT` if `text` is not an ID.
     pub fn parse(text: &str) -> Result<RowId, Error> {
         let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-        match text.len() == DIGITS && text.bytes().all(is_digit) {
-            true => Ok(RowId(text.to_owned())),
-            false => Err(invalid_argument(format!(
+        if text.len() == DIGITS && text.bytes().all(is_digit) {
+            Ok(RowId(text.to_owned()))
+        } else {
+            Err(invalid_argument(format!(
                 "invalid row ID {text:?}: it must have {DIGITS} lower-case hexadecimal digits"
-            ))),
+            )))
         }
     }
 

@@ -7,11 +7,12 @@
 //! The settlements that are waiting at the same moment share one multi. A settlement only gets a
 //! future of its own if it needs more than that multi, or if that multi fails.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::ErrorKind::ClaimLost;
 use pinfold_client::{Client, Error};
+use pinfold_system::internal::lock;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::coop::unconstrained;
 
@@ -49,7 +50,7 @@ struct Outbox(Mutex<Vec<Request>>);
 
 impl Outbox {
     fn lock(&self) -> MutexGuard<'_, Vec<Request>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

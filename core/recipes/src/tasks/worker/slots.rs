@@ -89,9 +89,10 @@ impl Slots {
     }
 
     pub(crate) fn set_queued(&mut self, token: i64, is_queued: bool) {
-        match is_queued {
-            true => self.queued.insert(token),
-            false => self.queued.remove(&token),
+        if is_queued {
+            self.queued.insert(token)
+        } else {
+            self.queued.remove(&token)
         };
     }
 

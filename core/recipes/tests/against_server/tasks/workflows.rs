@@ -200,9 +200,12 @@ async fn retention_keeps_a_result_until_its_dependent_has_finished() {
     let by_age =
         MasterOptions { retention: Some(Duration::from_millis(1)), ..MasterOptions::new("m") };
     for is_by_count in [false, true] {
-        let builder = || match is_by_count {
-            true => MasterBuilder::from(MasterOptions::new("m")).max_results(1),
-            false => by_age.clone().into(),
+        let builder = || {
+            if is_by_count {
+                MasterBuilder::from(MasterOptions::new("m")).max_results(1)
+            } else {
+                by_age.clone().into()
+            }
         };
         let mut flow = Flow::start(2).await;
         let input = flow.submit(plain()).await;

@@ -97,9 +97,10 @@ async fn compete(
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     for _ in 0..ROUNDS {
-        let hold = match is_lock {
-            true => lock.acquire("pinfold".into()).await?,
-            false => election.campaign("pinfold".into()).await?.into(),
+        let hold = if is_lock {
+            lock.acquire("pinfold".into()).await?
+        } else {
+            election.campaign("pinfold".into()).await?.into()
         };
         client.create("/mixed/inside", "", CreateMode::Ephemeral, &Acl::open_unsafe()).await?;
         let (record, _) = client.get("/mixed/record").await?;

@@ -76,9 +76,10 @@ fn score(args: WireArgs) -> Result<ExitCode> {
         waits_for_collection: args.collection,
     };
     let report = suite::run(&address, &options, &args.item)?;
-    match args.json {
-        true => print(&format!("{:#}\n", report.json(&address)))?,
-        false => print(&report.text(stdout().is_terminal()))?,
+    if args.json {
+        print(&format!("{:#}\n", report.json(&address)))?
+    } else {
+        print(&report.text(stdout().is_terminal()))?
     }
     let (_, failed, _) = report.counts();
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })

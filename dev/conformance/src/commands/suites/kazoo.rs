@@ -36,9 +36,10 @@ const QUICK: &[&str] =
 
 pub(super) fn start(server: Server, args: &Args) -> Result<Run> {
     let mut command = pytest::command("kazoo-suite", REQUIREMENTS, args)?;
-    match args.quick {
-        true => command.args(QUICK.iter().map(|module| format!("kazoo.tests.{module}"))),
-        false => command.arg("kazoo.tests"),
+    if args.quick {
+        command.args(QUICK.iter().map(|module| format!("kazoo.tests.{module}")))
+    } else {
+        command.arg("kazoo.tests")
     };
     if server == Server::Pinfold {
         let mut path = OsString::from(pytest::support_dir());

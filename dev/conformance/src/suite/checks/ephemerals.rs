@@ -72,9 +72,10 @@ fn get_ephemerals(context: &Context) -> Outcome {
 
 /// Skips the check unless the user asked to wait for znode collection.
 fn require_collection(context: &Context) -> Outcome {
-    match context.options.waits_for_collection {
-        true => Ok(()),
-        false => Err(CheckError::NotEnabled("waiting for znode collection (--collection)".into())),
+    if context.options.waits_for_collection {
+        Ok(())
+    } else {
+        Err(CheckError::NotEnabled("waiting for znode collection (--collection)".into()))
     }
 }
 

@@ -523,9 +523,10 @@ impl Signature {
 
     fn write(&self, out: &mut String, name: &str) {
         let Signature { result_type, function, .. } = self;
-        let (return_type, run) = match self.is_try {
-            true => (format!("std::optional<{result_type}>"), "try_invoke"),
-            false => (result_type.clone(), "invoke"),
+        let (return_type, run) = if self.is_try {
+            (format!("std::optional<{result_type}>"), "try_invoke")
+        } else {
+            (result_type.clone(), "invoke")
         };
         let parameters: Vec<String> = self.parameters.iter().map(|it| it.text.clone()).collect();
         out.push_str(&list(

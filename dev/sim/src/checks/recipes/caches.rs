@@ -26,9 +26,10 @@ pub(crate) fn check_tree(cache: &TreeCache, state: &StateMachine) -> Result<(), 
         let Ok((_, stat)) = state.get_data(&path, &[]) else { continue };
         let seen = cache.get(&path).map(|node| node.stat).unwrap_or_default();
         let lag = stat.version - seen.version;
-        match path == BUSY {
-            true => verify!(lag <= MAX_LAG, "a cache is {lag} writes behind {path}")?,
-            false => verify!(seen.mzxid == stat.mzxid, "a cache has {path} at {seen:?}")?,
+        if path == BUSY {
+            verify!(lag <= MAX_LAG, "a cache is {lag} writes behind {path}")?
+        } else {
+            verify!(seen.mzxid == stat.mzxid, "a cache has {path} at {seen:?}")?
         }
     }
     verify!(cached == names, "a cache lists {cached:?} instead of {names:?}")

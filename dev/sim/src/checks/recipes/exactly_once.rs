@@ -21,9 +21,10 @@ impl ExactlyOnce {
     /// Records that the log contains a commit of `name` under the claim `token`.
     pub(crate) fn on_commit(&mut self, name: &str, token: i64) -> Result<(), String> {
         self.committed.insert(name.to_owned(), token);
-        match self.rejected.contains(&(name.to_owned(), token)) {
-            true => Err(format!("{name} was committed, but its holder received CLAIM_LOST")),
-            false => Ok(()),
+        if self.rejected.contains(&(name.to_owned(), token)) {
+            Err(format!("{name} was committed, but its holder received CLAIM_LOST"))
+        } else {
+            Ok(())
         }
     }
 

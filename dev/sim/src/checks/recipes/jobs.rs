@@ -435,11 +435,10 @@ impl JobChecks {
             (Stage::Dead, _) => {
                 let reason = head["reason"].as_str().unwrap_or_default();
                 let Some(input) = named_input(reason) else { return Ok(()) };
-                let is_justified = match head["failed_input"] == input {
-                    true => {
-                        self.stage(input) == Some(Stage::Dead) && !task.accepts_failure_of(input)
-                    }
-                    false => self.is_missing(input, task.outputs().iter().any(|it| it == input)),
+                let is_justified = if head["failed_input"] == input {
+                    self.stage(input) == Some(Stage::Dead) && !task.accepts_failure_of(input)
+                } else {
+                    self.is_missing(input, task.outputs().iter().any(|it| it == input))
                 };
                 verify!(
                     needs.iter().any(|it| it == input) && is_justified,

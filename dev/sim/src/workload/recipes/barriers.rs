@@ -38,9 +38,10 @@ pub(super) async fn pass((mut user, mut random): (User, Random)) {
         let required = user.recorder.with(|checks| checks.recipes.barriers.required_openings());
         let barrier = Barrier::new(user.client.clone(), BARRIER);
         // Sometimes cancel the wait, to check that cancellation does not leak a watch.
-        let passed = match random.one_in(4) {
-            true => timeout(Duration::from_millis(random.below(2000)), barrier.wait()).await.ok(),
-            false => Some(barrier.wait().await),
+        let passed = if random.one_in(4) {
+            timeout(Duration::from_millis(random.below(2000)), barrier.wait()).await.ok()
+        } else {
+            Some(barrier.wait().await)
         };
         match passed {
             Some(Ok(())) => {

@@ -26,9 +26,10 @@ const RECOVERY: Duration = Duration::from_secs(6);
 pub(super) async fn change((mut user, mut random): (User, Random)) {
     let acl = Acl::open_unsafe();
     while !user.phase.is_closing() {
-        let (path, pause_ms) = match user.phase.is_busy() {
-            true => (format!("{CACHED}/{}", random.below(4)), random.below(600)),
-            false => (BUSY.to_owned(), 30),
+        let (path, pause_ms) = if user.phase.is_busy() {
+            (format!("{CACHED}/{}", random.below(4)), random.below(600))
+        } else {
+            (BUSY.to_owned(), 30)
         };
         // The caches are compared with the log, so the outcomes do not matter here.
         let is_deleted = path != BUSY && random.one_in(2);

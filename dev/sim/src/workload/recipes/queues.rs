@@ -142,9 +142,10 @@ impl User {
             return Ok(());
         }
         self.recorder.with(|checks| checks.recipes.items.on_put_back(serial, session));
-        match has_priority {
-            true => queues.priority.put_back(item).await,
-            false => queues.plain.put_back(item).await,
+        if has_priority {
+            queues.priority.put_back(item).await
+        } else {
+            queues.plain.put_back(item).await
         }
     }
 

@@ -43,9 +43,10 @@ pub(super) async fn change((mut user, mut random): (User, Random)) {
 
 fn schedule(random: &mut Random) -> Schedule {
     let missed = *random.pick(&[MissedTimes::Once, MissedTimes::Skip]);
-    let schedule = match random.one_in(6) {
-        true => Schedule::cron("* * * * *", "UTC", ""),
-        false => Schedule::every(300 + 100 * random.below(4), ""),
+    let schedule = if random.one_in(6) {
+        Schedule::cron("* * * * *", "UTC", "")
+    } else {
+        Schedule::every(300 + 100 * random.below(4), "")
     };
     Schedule { missed, ..schedule }
 }

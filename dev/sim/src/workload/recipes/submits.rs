@@ -190,8 +190,9 @@ async fn work(user: &User, random: &mut Random) -> Result<(), Error> {
 
 async fn handle(worker: Arc<Worker>, task: Assignment, mut random: Random) {
     sleep(Duration::from_millis(random.below(150))).await;
-    drop(match random.one_in(2) {
-        true => worker.release(&task).await,
-        false => worker.complete(&task, Bytes::new()).await,
+    drop(if random.one_in(2) {
+        worker.release(&task).await
+    } else {
+        worker.complete(&task, Bytes::new()).await
     });
 }

@@ -154,9 +154,10 @@ pub(crate) async fn run(
     let misbehaviour = if is_misbehaving { script.misbehaviour } else { Misbehaviour::None };
     let mut process = WorkerProcess { user, misbehaviour, script };
     while !process.user.phase.is_closing() {
-        let ended = match are_claiming {
-            true => process.claim_tasks(&mut random).await,
-            false => process.serve_offers(&mut random).await,
+        let ended = if are_claiming {
+            process.claim_tasks(&mut random).await
+        } else {
+            process.serve_offers(&mut random).await
         };
         if let Err(error) = ended {
             process.user.recover("running a worker", error).await;

@@ -84,9 +84,10 @@ impl Monitor {
         let id = server.id();
         let member = server.description();
         let Some(metrics) = metrics else {
-            return match as_json {
-                true => format!("{}\n", json!({ "id": id, "member": member, "mode": null })),
-                false => format!("{:>3}  ?           {member}\n", server.name()),
+            return if as_json {
+                format!("{}\n", json!({ "id": id, "member": member, "mode": null }))
+            } else {
+                format!("{:>3}  ?           {member}\n", server.name())
             };
         };
         let Metrics { mode, clients, outstanding, latency, znodes, zxid, .. } = metrics;

@@ -202,9 +202,10 @@ fn difference(
 /// entry with the session's identities.
 fn is_stored_as(sent: &[Acl], stored: &[Acl]) -> bool {
     let is_auth = |entry: &Acl| entry.id.scheme == "auth";
-    match sent.iter().any(is_auth) {
-        true => sent.iter().all(|entry| is_auth(entry) || stored.contains(entry)),
-        false => is_same_acl(sent, stored),
+    if sent.iter().any(is_auth) {
+        sent.iter().all(|entry| is_auth(entry) || stored.contains(entry))
+    } else {
+        is_same_acl(sent, stored)
     }
 }
 

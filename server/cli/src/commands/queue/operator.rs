@@ -146,9 +146,10 @@ pub(crate) async fn set_paused(arguments: &PauseArgs, paused: bool) -> Result<u8
         match (paused, &arguments.worker) {
             _ if !arguments.names.is_empty() => {
                 for name in &with_aliases(&queue, &arguments.names).await? {
-                    match paused {
-                        true => queue.pause_function(name).await?,
-                        false => queue.resume_function(name).await?,
+                    if paused {
+                        queue.pause_function(name).await?
+                    } else {
+                        queue.resume_function(name).await?
                     }
                 }
                 warn_of_unknown_names(&queue, &arguments.names).await;
@@ -191,10 +192,7 @@ pub(crate) async fn drain(arguments: &Drain) -> Result<u8, Failure> {
 pub(crate) async fn metrics(arguments: &ReportArgs) -> Result<u8, Failure> {
     let work = async |queue: TaskQueue| {
         let report = queue.report().await?;
-        let text = match arguments.json {
-            true => json(&report),
-            false => table(&report),
-        };
+        let text = if arguments.json { json(&report) } else { table(&report) };
         print(&text)?;
         Ok(0)
     };
@@ -378,9 +376,10 @@ impl Selection {
     /// command is running are not included.
     async fn tasks(&self, queue: &TaskQueue) -> Result<Vec<TaskId>, Failure> {
         let _progress = Progress::timing("listing dead letters");
-        match self.tasks.is_empty() {
-            true => Ok(queue.dead_tasks(&self.causes).await?),
-            false => parse_task_ids(&self.tasks),
+        if self.tasks.is_empty() {
+            Ok(queue.dead_tasks(&self.causes).await?)
+        } else {
+            parse_task_ids(&self.tasks)
         }
     }
 }

@@ -77,9 +77,10 @@ pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
         let count = queue.purge(&options).await?;
         drop(progress);
         let verb = if *dry_run { "would purge" } else { "purged" };
-        let line = match json {
-            true => serde_json::json!({ "purged": count, "dry_run": dry_run }).to_string(),
-            false => format!("{verb} {count} {}", if count == 1 { "job" } else { "jobs" }),
+        let line = if *json {
+            serde_json::json!({ "purged": count, "dry_run": dry_run }).to_string()
+        } else {
+            format!("{verb} {count} {}", if count == 1 { "job" } else { "jobs" })
         };
         print(&format!("{line}\n"))?;
         Ok(0)

@@ -40,12 +40,11 @@ pub(crate) async fn run(arguments: &RunNow) -> Result<u8, Failure> {
     named.dedup();
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let progress = Progress::timing("ending delays");
-        let tasks = match named.is_empty() {
-            true => {
-                let delayed = arguments.filters.select(&queue, [JobState::Delayed]).await?;
-                queue.select_jobs(&delayed).await?
-            }
-            false => named.clone(),
+        let tasks = if named.is_empty() {
+            let delayed = arguments.filters.select(&queue, [JobState::Delayed]).await?;
+            queue.select_jobs(&delayed).await?
+        } else {
+            named.clone()
         };
         let count = queue.run_now_many(&tasks).await?;
         drop(progress);

@@ -287,9 +287,10 @@ impl Pipes {
         let mut out = Vec::new();
         let mut output = (&mut self.output).take(limit as u64 + 1);
         let read_output = async {
-            match output.read_to_end(&mut out).await? > limit {
-                true => Err(io::Error::from(io::ErrorKind::FileTooLarge)),
-                false => Ok(()),
+            if output.read_to_end(&mut out).await? > limit {
+                Err(io::Error::from(io::ErrorKind::FileTooLarge))
+            } else {
+                Ok(())
             }
         };
         let others = async { Ok(tokio::join!(write_input, &mut self.log).1.unwrap_or_default()) };

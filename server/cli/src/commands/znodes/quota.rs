@@ -152,25 +152,24 @@ fn print_quota(
 ) -> Result<(), Failure> {
     let limit = |name| limits.get(name).copied().filter(|limit| *limit > -1);
     let used = |name| used.get(name).copied().unwrap_or_default();
-    let output = match as_json {
-        true => json!({
+    let output = if as_json {
+        json!({
             "path": path, "znodes": used(COUNT), "bytes": used(BYTES),
             "most_znodes": limit(COUNT), "most_bytes": limit(BYTES),
             "most_znodes_hard": limit(COUNT_HARD), "most_bytes_hard": limit(BYTES_HARD),
         })
-        .to_string(),
-        false => {
-            let format_limit = |name| limit(name).map_or("-".to_owned(), |limit| limit.to_string());
-            format!(
-                "znodes  {} of {}, at all {}\nbytes   {} of {}, at all {}",
-                used(COUNT),
-                format_limit(COUNT),
-                format_limit(COUNT_HARD),
-                used(BYTES),
-                format_limit(BYTES),
-                format_limit(BYTES_HARD)
-            )
-        }
+        .to_string()
+    } else {
+        let format_limit = |name| limit(name).map_or("-".to_owned(), |limit| limit.to_string());
+        format!(
+            "znodes  {} of {}, at all {}\nbytes   {} of {}, at all {}",
+            used(COUNT),
+            format_limit(COUNT),
+            format_limit(COUNT_HARD),
+            used(BYTES),
+            format_limit(BYTES),
+            format_limit(BYTES_HARD)
+        )
     };
     write_stdout(&format!("{output}\n")).map(drop)
 }

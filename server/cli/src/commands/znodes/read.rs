@@ -73,9 +73,12 @@ pub(super) async fn ls(arguments: &Ls) -> Result<u8, Failure> {
     let work = async |client: &pinfold_client::Client, path: &str| {
         if *recursive {
             let paths = list_subtree(client, path).await?;
-            let line = |path: &String| match target.json {
-                true => format!("{}\n", json!({ "path": path })),
-                false => format!("{}\n", text::line(path)),
+            let line = |path: &String| {
+                if target.json {
+                    format!("{}\n", json!({ "path": path }))
+                } else {
+                    format!("{}\n", text::line(path))
+                }
             };
             return write_stdout(&paths.iter().map(line).collect::<String>()).map(drop);
         }
@@ -121,10 +124,8 @@ pub(super) async fn stat(arguments: &StatArgs) -> Result<u8, Failure> {
     let target = &arguments.target;
     let work = async |client: &pinfold_client::Client, path: &str| {
         let (_, stat) = client.get_children(path).await?;
-        let output = match target.json {
-            true => format!("{}\n", text::stat_object(&stat)),
-            false => text::stat(&stat),
-        };
+        let output =
+            if target.json { format!("{}\n", text::stat_object(&stat)) } else { text::stat(&stat) };
         write_stdout(&output).map(drop)
     };
     target.run(work).await
@@ -146,10 +147,8 @@ pub(super) async fn tree(arguments: &Tree) -> Result<u8, Failure> {
                     continue;
                 }
                 let indent = "  ".repeat(depth(path) - depth(root));
-                let name = match path == root {
-                    true => path,
-                    false => path.rsplit('/').next().unwrap_or_default(),
-                };
+                let name =
+                    if path == root { path } else { path.rsplit('/').next().unwrap_or_default() };
                 let owner = if stat.is_ephemeral() { ", ephemeral" } else { "" };
                 output += &format!("{indent}{} ({bytes} bytes{owner})\n", text::line(name));
             }
@@ -162,14 +161,15 @@ pub(super) async fn tree(arguments: &Tree) -> Result<u8, Failure> {
 pub(super) async fn watch(arguments: &Watch) -> Result<u8, Failure> {
     let Watch { target, recursive, command, inheritance } = arguments;
     let work = async |client: &pinfold_client::Client, path: &str| {
-        let mode = match recursive {
-            true => AddWatchMode::PersistentRecursive,
-            false => AddWatchMode::Persistent,
-        };
+        let mode =
+            if *recursive { AddWatchMode::PersistentRecursive } else { AddWatchMode::Persistent };
         let mut watch = client.add_watch(path, mode).await?;
-        let line = |event: &WatchEvent| match target.json {
-            true => format!("{}\n", json!({ "event": kind(event), "path": event.path })),
-            false => format!("{} {}\n", kind(event), text::line(&event.path)),
+        let line = |event: &WatchEvent| {
+            if target.json {
+                format!("{}\n", json!({ "event": kind(event), "path": event.path }))
+            } else {
+                format!("{} {}\n", kind(event), text::line(&event.path))
+            }
         };
         while let Some(first) = watch.next().await {
             let ready = std::iter::once(first).chain(std::iter::from_fn(|| watch.try_next()));

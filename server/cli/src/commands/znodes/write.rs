@@ -109,9 +109,10 @@ pub(super) async fn create(arguments: &Create) -> Result<u8, Failure> {
             0 => client.create(path, data, mode, &acl).await?,
             _ => client.create_ttl(path, data, mode, &acl, ttl_ms).await?,
         };
-        let output = match target.json {
-            true => json!({ "path": created.path }).to_string(),
-            false => text::line(&created.path),
+        let output = if target.json {
+            json!({ "path": created.path }).to_string()
+        } else {
+            text::line(&created.path)
         };
         write_stdout(&format!("{output}\n")).map(drop)
     };
@@ -123,9 +124,10 @@ pub(super) async fn set(arguments: &Set) -> Result<u8, Failure> {
     let data = data(&arguments.data, target)?;
     let work = async |client: &Client, path: &str| {
         let stat = client.set(path, data, arguments.expected).await?;
-        match target.json {
-            true => write_stdout(&format!("{}\n", text::stat_object(&stat))).map(drop),
-            false => Ok(()),
+        if target.json {
+            write_stdout(&format!("{}\n", text::stat_object(&stat))).map(drop)
+        } else {
+            Ok(())
         }
     };
     target.run(work).await
@@ -157,9 +159,10 @@ pub(super) async fn acl(arguments: &AclArgs) -> Result<u8, Failure> {
         if acl.is_empty() {
             let (acl, _) = client.get_acl(path).await?;
             let entries: Vec<String> = acl.iter().map(text::acl).collect();
-            let output = match target.json {
-                true => format!("{}\n", json!({ "path": path, "acl": entries })),
-                false => entries.iter().map(|entry| text::line(entry) + "\n").collect(),
+            let output = if target.json {
+                format!("{}\n", json!({ "path": path, "acl": entries }))
+            } else {
+                entries.iter().map(|entry| text::line(entry) + "\n").collect()
             };
             return write_stdout(&output).map(drop);
         }

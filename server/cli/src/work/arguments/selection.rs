@@ -34,9 +34,10 @@ impl TaskSelection {
             (only.is_empty() || only.contains(name)) && !except.contains(name)
         };
         let selected: Vec<_> = tasks.iter().filter(is_selected).collect();
-        match selected.is_empty() && !tasks.is_empty() {
-            true => Err("--except leaves no task to run".to_owned()),
-            false => Ok(selected),
+        if selected.is_empty() && !tasks.is_empty() {
+            Err("--except leaves no task to run".to_owned())
+        } else {
+            Ok(selected)
         }
     }
 }

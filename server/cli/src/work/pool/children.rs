@@ -221,9 +221,10 @@ impl Pool {
     /// Returns how long a child may take to exit. Children whose clean-up hangs must not pile up.
     fn close_timeout(&self) -> Duration {
         let closing = self.children.values().filter(|child| !child.is_member()).count();
-        match closing > 2 * self.settings.processes && !self.is_ending() {
-            true => MIN_CLOSE_TIMEOUT,
-            false => self.settings.grace.max(MIN_CLOSE_TIMEOUT),
+        if closing > 2 * self.settings.processes && !self.is_ending() {
+            MIN_CLOSE_TIMEOUT
+        } else {
+            self.settings.grace.max(MIN_CLOSE_TIMEOUT)
         }
     }
 
@@ -266,9 +267,10 @@ impl Catalog {
                 return Err(format!("two tasks are named {name:?}; give one of them another name"));
             }
         }
-        match tasks.is_empty() {
-            true => Err("it defines no tasks; import the modules that define them".to_owned()),
-            false => Ok(Catalog { root: root.to_owned(), tasks }),
+        if tasks.is_empty() {
+            Err("it defines no tasks; import the modules that define them".to_owned())
+        } else {
+            Ok(Catalog { root: root.to_owned(), tasks })
         }
     }
 }

@@ -67,9 +67,10 @@ impl Pool {
     /// Returns a child that can run a task now.
     fn find_slot(&self, slot: &Slot) -> Option<ChildId> {
         let concurrency = self.settings.concurrency;
-        let may_take_idle = match slot.is_exclusive {
-            true => concurrency == 1 || self.may_isolate_another(),
-            false => self.may_share_another(),
+        let may_take_idle = if slot.is_exclusive {
+            concurrency == 1 || self.may_isolate_another()
+        } else {
+            self.may_share_another()
         };
         self.least_loaded(|child| {
             let has_room = child.slots.len() < concurrency && child.taken_back.is_empty();
@@ -115,9 +116,10 @@ impl Pool {
         let run = slot.run.clone();
         let runs_at_once = slot.terms.runs_at_once;
         child.slots.push_back(slot);
-        match runs_at_once {
-            true => self.send(id, run.id, now),
-            false => self.commands.push(PoolCommand::RecordStart(run)),
+        if runs_at_once {
+            self.send(id, run.id, now)
+        } else {
+            self.commands.push(PoolCommand::RecordStart(run))
         }
     }
 

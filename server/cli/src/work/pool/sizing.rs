@@ -108,9 +108,10 @@ impl Pool {
         let idle_slots = if self.blocking_tasks().next().is_none() { concurrency } else { 1 };
         let idle = self.count(PoolChild::is_available).min(self.vacancies());
         let busy = self.children.values().map(|child| {
-            match child.is_shared() && child.taken_back.is_empty() {
-                true => concurrency,
-                false => child.slots.len().min(child.max_handlers(concurrency)),
+            if child.is_shared() && child.taken_back.is_empty() {
+                concurrency
+            } else {
+                child.slots.len().min(child.max_handlers(concurrency))
             }
         });
         let slots = busy.sum::<usize>() + idle * idle_slots;

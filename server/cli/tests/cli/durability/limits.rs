@@ -359,8 +359,11 @@ fn connections_leave_descriptors_for_files(server: &mut CappedServer) {
 
 fn has_snapshot(directory: &Path) -> bool {
     let mut paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    paths.any(|path| match path.is_dir() {
-        true => has_snapshot(&path),
-        false => path.extension().is_some_and(|extension| extension == "snapshot"),
+    paths.any(|path| {
+        if path.is_dir() {
+            has_snapshot(&path)
+        } else {
+            path.extension().is_some_and(|extension| extension == "snapshot")
+        }
     })
 }

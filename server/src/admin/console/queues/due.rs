@@ -28,9 +28,10 @@ impl DueCount {
             None if self.complete.as_ref().is_some_and(|it| queue.is_current(it)) => return Ok(()),
             None => queue.start_count()?,
         };
-        match queue.continue_count(&mut count, budget)? {
-            true => self.complete = Some(count),
-            false => self.pending = Some(count),
+        if queue.continue_count(&mut count, budget)? {
+            self.complete = Some(count);
+        } else {
+            self.pending = Some(count);
         }
         Ok(())
     }

@@ -78,10 +78,8 @@ impl simulation::Socket for LocalSocket {
         &self,
         for_writing: bool,
     ) -> Pin<Box<dyn Future<Output = io::Result<bool>> + Send + '_>> {
-        let interest = match for_writing {
-            true => Interest::READABLE | Interest::WRITABLE,
-            false => Interest::READABLE,
-        };
+        let interest =
+            if for_writing { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
         Box::pin(async move { Ok(self.0.ready(interest).await?.is_readable()) })
     }
 

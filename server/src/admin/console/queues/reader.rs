@@ -112,9 +112,10 @@ impl CallerTree<'_> {
         let bound = after.map(|name| format!("{path}/{name}"));
         let state = self.shared.state();
         let Some(parent) = self.readable(&state, path)? else { return Ok(Vec::new()) };
-        let paths: Vec<_> = match is_descending {
-            true => parent.children_before(bound.as_deref()).take(limit).collect(),
-            false => parent.children_after(bound.as_deref().unwrap_or("")).take(limit).collect(),
+        let paths: Vec<_> = if is_descending {
+            parent.children_before(bound.as_deref()).take(limit).collect()
+        } else {
+            parent.children_after(bound.as_deref().unwrap_or("")).take(limit).collect()
         };
         let listed = paths.into_iter().map(|child| {
             let node = state.node_at(child).filter(|node| is_shown(parent, node));

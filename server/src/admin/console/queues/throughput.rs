@@ -10,11 +10,11 @@ use std::time::Duration;
 use pinfold_proto::Id;
 use pinfold_recipes::inspect::QueueTotals;
 use pinfold_state::acl::SUPER_SCHEME;
+use pinfold_system::internal::lock;
 use serde::Serialize;
 
 use super::due::DueCounts;
 use super::reader::{CallerTree, CommonTree};
-use crate::lock::lock;
 use crate::shared::Shared;
 
 const SLOT_MS: i64 = 10_000;

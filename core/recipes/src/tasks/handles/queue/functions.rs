@@ -72,9 +72,10 @@ impl TaskQueue {
             }
         }
         for name in names {
-            match limit.is_empty() {
-                true => self.remove_setting(name, Setting::Limit).await?,
-                false => self.write_setting(name, Setting::Limit, encode(&record, b"")).await?,
+            if limit.is_empty() {
+                self.remove_setting(name, Setting::Limit).await?
+            } else {
+                self.write_setting(name, Setting::Limit, encode(&record, b"")).await?
             }
         }
         Ok(())

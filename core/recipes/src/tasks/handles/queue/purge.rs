@@ -256,10 +256,8 @@ impl Purge<'_> {
                 self.discards.record(self.client, self.layout, std::slice::from_ref(&task)).await?;
             }
             let len = ops.len();
-            let deleted = match self.options.is_dry_run {
-                true => Ok(()),
-                false => self.batcher.multi(ops).await,
-            };
+            let deleted =
+                if self.options.is_dry_run { Ok(()) } else { self.batcher.multi(ops).await };
             match deleted {
                 Ok(()) => break key.into_iter().for_each(GuardedKey::applied),
                 Err(error) if is_conflict(&error, len, &key) => {
@@ -297,10 +295,7 @@ impl Purge<'_> {
         }
         let outer = decode::<PurgedHead>(&data).map(|(head, _)| head).unwrap_or_default();
         let head = outer.task.as_deref().unwrap_or(&outer);
-        let marked = match marks {
-            true => self.marked(task, &place.1, &data, &stat).await?,
-            false => None,
-        };
+        let marked = if marks { self.marked(task, &place.1, &data, &stat).await? } else { None };
         let mut ops = match &marked {
             Some(marked) => marked.write_ops(layout),
             None => vec![MultiOp::Delete { path, version: stat.version }],

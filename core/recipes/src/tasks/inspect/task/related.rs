@@ -105,7 +105,7 @@ impl Inspector<'_> {
                 let batch = batch.unwrap_or_default();
                 let Some((last, _)) = batch.last() else { break };
                 after = Some(last.clone());
-                examined = examined + batch.len();
+                examined += batch.len();
                 for (name, znode) in batch {
                     let znode = znode.filter(|znode| Links::may_be_in(&znode.data));
                     let Some((znode, id)) = znode.zip(TaskId::parse(&name)) else { continue };

@@ -46,9 +46,10 @@ impl<'a> Removal<'a> {
     async fn add(&mut self, folder: String, receipts: Children) -> Result<(), Error> {
         self.receipts.extend(receipts);
         self.folders.push(folder);
-        match self.receipts.len() + self.folders.len() < MAX_COLLECTED {
-            true => Ok(()),
-            false => self.flush().await,
+        if self.receipts.len() + self.folders.len() < MAX_COLLECTED {
+            Ok(())
+        } else {
+            self.flush().await
         }
     }
 

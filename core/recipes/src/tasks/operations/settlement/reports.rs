@@ -3,13 +3,14 @@
 //! Reports are coalesced: while one is being written, only the newest of the later ones is kept. A
 //! settlement discards that one, so it waits for one write at most.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp};
+use pinfold_system::internal::lock;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -66,7 +67,7 @@ pub(super) struct Reports(Mutex<ReportQueue>);
 
 impl Reports {
     fn lock(&self) -> MutexGuard<'_, ReportQueue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(super) fn discard(&self) {

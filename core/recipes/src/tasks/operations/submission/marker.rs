@@ -5,12 +5,13 @@
 //! request that was not applied, the submitter continues with a new marker.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode};
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
+use pinfold_system::internal::lock;
 use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 
@@ -127,7 +128,7 @@ impl Marker {
         ops: Vec<MultiOp>,
     ) -> (Stamp, impl Future<Output = Result<Vec<MultiResult>, Error>> + use<>) {
         // The lock keeps the order of the versions and that of the requests the same.
-        let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sent = lock(&self.sent);
         let version = *sent;
         *sent += 1;
         if *sent == MAX_REQUESTS {

@@ -7,8 +7,9 @@
 //! is submitted faster than the servers answer therefore builds up no backlog.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
+use pinfold_system::internal::lock;
 use tokio::sync::Notify;
 
 use super::SubmittedTask;
@@ -44,7 +45,7 @@ pub(crate) struct Place<'a> {
 
 impl KeyOrder {
     fn lines(&self) -> MutexGuard<'_, HashMap<String, Line>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Puts a call after all earlier ones. `policy` is set if it submits a single task.

@@ -80,9 +80,10 @@ impl Recovery<'_> {
         };
         let stored = decode::<IdHead>(&found.into_record().0).map(|(head, _)| head.id);
         let is_own = |(index, _): &(usize, _)| stored.as_ref() == Ok(&self.items[*index].0.id);
-        Ok(match request.contents.tasks.iter().any(is_own) {
-            true => Fate::Applied(task.clone()),
-            false => Fate::Absent,
+        Ok(if request.contents.tasks.iter().any(is_own) {
+            Fate::Applied(task.clone())
+        } else {
+            Fate::Absent
         })
     }
 

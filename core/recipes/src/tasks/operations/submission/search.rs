@@ -39,9 +39,10 @@ pub(crate) async fn find_by_receipt(
     names: HashSet<&str>,
     zxid: i64,
 ) -> Result<HashMap<String, TaskId>, Error> {
-    match names.is_empty() {
-        true => Ok(HashMap::new()),
-        false => find_all(client, layout, names, zxid, receipt_of).await,
+    if names.is_empty() {
+        Ok(HashMap::new())
+    } else {
+        find_all(client, layout, names, zxid, receipt_of).await
     }
 }
 

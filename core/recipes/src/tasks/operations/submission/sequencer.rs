@@ -1,10 +1,11 @@
 //! The state that all submissions through one queue handle share.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::FutureExt;
 use pinfold_client::{Client, Error, ErrorKind, SessionState, Watch};
+use pinfold_system::internal::lock;
 use tokio::task::JoinSet;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep};
@@ -88,7 +89,7 @@ struct KnownState {
 
 impl Sequencer {
     fn known(&self) -> MutexGuard<'_, Option<KnownState>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.known)
     }
 
     /// Puts a call after the earlier calls that share one of its `keys`. `policies` has an entry
@@ -148,7 +149,7 @@ impl Sequencer {
         let mut renewal = JoinSet::new();
         renewal
             .spawn(async move { layout.keep_acl_fresh(&client, sleep(MAX_CHECKPOINT_AGE)).await });
-        *self.acl_renewal.lock().unwrap_or_else(PoisonError::into_inner) = renewal;
+        *lock(&self.acl_renewal) = renewal;
     }
 
     /// Returns a lower bound on the number of a task that is sent now to the queue that

@@ -3,10 +3,11 @@
 use std::convert::Infallible;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use pinfold_client::Error;
+use pinfold_system::internal::lock;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -73,7 +74,7 @@ impl Budget {
     }
 
     fn refused(&self) -> MutexGuard<'_, Option<Row>> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.refused)
     }
 
     pub(super) fn on_caught_up(&self) {

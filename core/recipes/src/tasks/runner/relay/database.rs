@@ -1,9 +1,10 @@
 //! The application's database as a relay sees it, and the time limit of its queries.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::tasks::model::options::millis;
@@ -55,7 +56,7 @@ impl Database {
     }
 
     async fn ask(&self, query: &Query) -> String {
-        let raised = || self.raised.lock().unwrap_or_else(PoisonError::into_inner);
+        let raised = || lock(&self.raised);
         let recent = raised().filter(|(_, at)| at.elapsed() < RAISED_PERIOD);
         let limit = recent.map_or(TIME_LIMIT, |(limit, _)| limit);
         let started_at = Instant::now();

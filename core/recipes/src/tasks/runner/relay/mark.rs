@@ -45,12 +45,13 @@ impl Relay {
 
     /// Fails if relaying would destroy jobs that were committed for other servers.
     pub(super) async fn check_ownership(&self) -> Result<(), String> {
-        match self.is_temporary().await? && self.is_marked().await? {
-            true => Err("this server is temporary, and permanent servers use the table, so their \
+        if self.is_temporary().await? && self.is_marked().await? {
+            Err("this server is temporary, and permanent servers use the table, so their \
                          jobs would be lost; use a database of your own, or if this is one, drop \
                          the view TABLE_in_use and delete the row whose id is in_use"
-                .to_owned()),
-            false => Ok(()),
+                .to_owned())
+        } else {
+            Ok(())
         }
     }
 

@@ -90,9 +90,10 @@ impl WorkerLoop {
         WorkerHead {
             prefetch: self.held_tasks.read(TaskTable::prefetch_depth),
             lingering: self.held_tasks.lingering_keys(),
-            lingering_tasks: match is_planted(&self.client, Failpoint::HideCancelledHandlers) {
-                true => Vec::new(),
-                false => self.held_tasks.lingering_tasks(),
+            lingering_tasks: if is_planted(&self.client, Failpoint::HideCancelledHandlers) {
+                Vec::new()
+            } else {
+                self.held_tasks.lingering_tasks()
             },
             marks: self.held_tasks.outlasts_outages.load(Ordering::Relaxed),
             isolates: self.held_tasks.isolates.load(Ordering::Relaxed),

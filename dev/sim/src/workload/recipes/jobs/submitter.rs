@@ -29,9 +29,10 @@ pub(super) async fn run((mut user, mut random): (User, Random), script: Script) 
         user.recover("adding a schedule", error).await;
     }
     while user.phase.is_busy() {
-        let submitted = match random.one_in(8) {
-            true => debounce(&mut user, &mut random).await,
-            false => submit(&user, script, &mut random).await,
+        let submitted = if random.one_in(8) {
+            debounce(&mut user, &mut random).await
+        } else {
+            submit(&user, script, &mut random).await
         };
         if let Err(error) = submitted {
             user.recover("submitting tasks", error).await;
@@ -149,9 +150,10 @@ fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskO
         ..Call::default()
     };
     let pointers = (0..).map(|index| format!("/values/{index}"));
-    let options = match call.accepts_failures {
-        true => TaskOptions::new().outcomes(pointers.zip(inputs)),
-        false => TaskOptions::new().inputs(pointers.zip(inputs)),
+    let options = if call.accepts_failures {
+        TaskOptions::new().outcomes(pointers.zip(inputs))
+    } else {
+        TaskOptions::new().inputs(pointers.zip(inputs))
     };
     let mut options = options
         .submit_once(handling == Handling::FanOut)

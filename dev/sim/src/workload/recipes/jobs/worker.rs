@@ -92,9 +92,10 @@ async fn handle(
     // The longest handlers outlast a session timeout.
     let longest_ms = if call.is_slow { *random.pick(&[1_000, 8_000]) } else { 300 };
     sleep(Duration::from_millis(random.below(longest_ms))).await;
-    match random.one_in(if call.handling == Handling::FailOften { 2 } else { 16 }) {
-        true => Err("the handler failed".into()),
-        false => Ok(format!("\"{task}\"").into()),
+    if random.one_in(if call.handling == Handling::FailOften { 2 } else { 16 }) {
+        Err("the handler failed".into())
+    } else {
+        Ok(format!("\"{task}\"").into())
     }
 }
 

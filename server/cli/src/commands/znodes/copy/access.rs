@@ -116,9 +116,10 @@ impl Access {
         read: impl AsyncFn() -> Result<FoundTree, Failure>,
     ) -> Result<FoundTree, Failure> {
         let tree = read().await?;
-        match self.log_in_for(client, tree.values().map(|found| &found.znode.acl)).await? {
-            true => read().await,
-            false => Ok(tree),
+        if self.log_in_for(client, tree.values().map(|found| &found.znode.acl)).await? {
+            read().await
+        } else {
+            Ok(tree)
         }
     }
 }

@@ -94,11 +94,8 @@ pub(super) async fn advance(client: &Client, counters: &[(String, u32)]) -> Resu
         }
     }
     let _progress = Progress::timing("advancing sequence counters");
-    advance_sequences(client, counters).await.map_err(|error| match error.is(ErrorCode::NoAuth) {
-        true => Failure::System(format!(
+    advance_sequences(client, counters).await.map_err(|error| if error.is(ErrorCode::NoAuth) { Failure::System(format!(
             "cannot copy a sequence counter without permission to create and delete the znode's \
              children; see --auth: {error}"
-        )),
-        false => error.into(),
-    })
+        )) } else { error.into() })
 }

@@ -141,9 +141,10 @@ pub(in crate::commands) fn keep_copyable(
         let parent = parent(path);
         let has_parent =
             !removed.contains(parent) && (tree.contains_key(parent) || is_kept(parent));
-        match has_parent && !found.stat.is_ephemeral() {
-            true => reject_masked_acl(path, &found.znode.acl)?,
-            false => drop(removed.insert(path.clone())),
+        if has_parent && !found.stat.is_ephemeral() {
+            reject_masked_acl(path, &found.znode.acl)?
+        } else {
+            drop(removed.insert(path.clone()))
         }
     }
     tree.retain(|path, _| !removed.contains(path));
