@@ -191,7 +191,7 @@ pub(crate) struct Scheduling {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) offer: bool,
     /// Whether the handler may run before the start record covers this assignment.
-    /// [`TaskHead::is_ordinary`] reads it.
+    /// [`TaskHead::is_ordinary`] reads it. A task that its worker returns `unstarted` keeps it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) ordinary: bool,
     /// Whether the handler of this assignment has returned, and its outcome waits to be stored.
@@ -293,10 +293,10 @@ impl TaskHead {
     }
 
     /// Returns `true` if the handler of this assignment may run at once, so that no master may
-    /// withdraw it. Earlier releases copy the flag into later assignments, where it means nothing.
+    /// withdraw it. Earlier releases copy the flag into later attempts, where it means nothing.
     pub(crate) fn is_ordinary(&self) -> bool {
         let Scheduling { ordinary, offer, turn, .. } = self.scheduling;
-        ordinary && !offer && turn <= 1
+        ordinary && !offer && (turn <= 1 || self.attempt == 1)
     }
 
     /// Returns `true` if this assignment only counts as an attempt once the worker's start record

@@ -36,18 +36,24 @@ const MIN_DOWNLOAD_RATE: usize = 128 << 10;
 impl TaskHead {
     /// Returns `true` if the next assignment of this waiting task may be an ordinary one.
     ///
-    /// Only the first assignment may, so a task has at most one run that does not count.
-    /// Debouncing, limits, short deadlines and [`Downloads`] all depend on the exact time of the
-    /// start.
+    /// A task may have at most one run that does not count. Each earlier assignment must therefore
+    /// have been an ordinary one that its live worker returned unstarted. Debouncing, limits, short
+    /// deadlines and [`Downloads`] all depend on the exact time of the start.
     pub(crate) fn may_be_ordinary(&self, payload_bytes: usize) -> bool {
         let is_debounced = self.options.debounced.unwrap_or(!self.options.key.is_empty());
-        self.scheduling.turn == 0
+        let has_never_run = self.scheduling.turn == 0 || self.is_unstarted_ordinary();
+        has_never_run
             && !self.is_last_attempt()
             && !self.is_suspect()
             && !is_debounced
             && self.options.limit.is_none()
             && delivery_timeout(self.options.limits) == OFFER_TIMEOUT
             && payload_bytes <= MAX_PREFETCHED_PAYLOAD
+    }
+
+    /// Returns `true` if a worker vouches that it has not run this ordinary first attempt.
+    pub(crate) fn is_unstarted_ordinary(&self) -> bool {
+        self.attempt == 1 && self.scheduling.unstarted && self.is_ordinary()
     }
 }
 

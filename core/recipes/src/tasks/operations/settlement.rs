@@ -322,12 +322,13 @@ impl HeldTask {
         progress: bool,
         now_ms: i64,
     ) -> Vec<MultiOp> {
+        let is_return = matches!(settlement, Settlement::Returned | Settlement::Declined);
         let head = || {
             let mut head = self.head.clone();
-            let Scheduling { progress: has_progress, offer, ordinary, .. } = &mut head.scheduling;
-            *has_progress = progress;
-            *offer = false;
-            *ordinary = false;
+            head.scheduling.progress = progress;
+            head.scheduling.offer = false;
+            // Otherwise, all tasks that were prefetched behind a slow one would come back as offers.
+            head.scheduling.ordinary = is_return && self.head.is_unstarted_ordinary();
             head
         };
         match settlement {

@@ -439,7 +439,7 @@ impl TaskTable {
         let entry = self.entries.get_mut(task)?;
         entry.settling = true;
         self.replies.on_sent(Instant::now());
-        let is_running = matches!(entry.stage, Stage::Running);
+        let is_running = matches!(entry.stage, Stage::Running) && !entry.is_queued;
         Arc::make_mut(&mut entry.held_task).head.scheduling.unstarted = !is_running;
         Some((entry.held_task.clone(), entry.client.clone()))
     }
