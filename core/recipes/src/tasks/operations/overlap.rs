@@ -45,13 +45,37 @@ pub(crate) struct LatestTasks<'a> {
     needs_search: AtomicBool,
     /// Allows one search at a time, whose result serves all schedules.
     searches: Semaphore,
+    /// The zxid up to which [`LatestTasks::include_changes`] has included all tasks.
+    included_zxid: tokio::sync::Mutex<i64>,
 }
 
 impl<'a> LatestTasks<'a> {
     pub(crate) fn new(client: &'a Client, layout: &'a Layout) -> LatestTasks<'a> {
         let needs_search = AtomicBool::new(true);
         let searches = Semaphore::new(1);
-        LatestTasks { client, layout, by_schedule: Mutex::default(), needs_search, searches }
+        LatestTasks {
+            client,
+            layout,
+            by_schedule: Mutex::default(),
+            needs_search,
+            searches,
+            included_zxid: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Searches again before the next answer, unless the last search includes the change at `zxid`.
+    ///
+    /// A client other than the master does not see the schedules submit their tasks. Each submit
+    /// writes the schedule, so that client must pass the schedule's `mzxid` here.
+    pub(crate) async fn include_changes(&self, zxid: i64) -> Result<(), Error> {
+        let mut included = self.included_zxid.lock().await;
+        if zxid > *included {
+            // The search will follow this read, so it also serves the other schedules.
+            let tasks = none_if_unreadable(self.client.exists(&self.layout.tasks()).await)?;
+            *included = zxid.max(tasks.flatten().unwrap_or_default().pzxid);
+            self.needs_search.store(true, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     /// Records the reply to the multi that submits a task of `schedule`.

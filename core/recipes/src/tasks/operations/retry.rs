@@ -31,6 +31,7 @@ use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
 use crate::tasks::operations::discards::{Ending, ending};
 use crate::tasks::operations::inputs::exists;
+use crate::tasks::operations::overlap::LatestTasks;
 use crate::tasks::operations::submission::GuardedKey;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{Cause, TaskHead, TaskId};
@@ -187,9 +188,10 @@ impl<'a> Retry<'a> {
         let paths = || tasks.iter().map(|task| layout.dead_letter(task)).collect();
         let read = || read_each(client, paths(), Client::exists);
         let letters = retry_on_disconnect(client, read).await?;
+        let latest = &LatestTasks::new(client, layout);
         let retries = tasks.iter().zip(letters).filter(|(_, letter)| matches!(letter, Some(None)));
         let retries = retries.filter_map(|(task, _)| CompactId::of(task)).map(|task| async move {
-            (task, retry_stopping(client, layout, &task.expand()).await)
+            (task, retry_stopping(client, layout, latest, &task.expand()).await)
         });
         let mut outcomes = stream::iter(retries.collect::<Vec<_>>())
             .buffer_unordered(window(client, 4 * MAX_IN_FLIGHT).div_ceil(4));
@@ -245,8 +247,9 @@ impl<'a> Retry<'a> {
 
     async fn revive(&mut self, mut todo: VecDeque<Candidate>) -> Result<(), Error> {
         let mut backoff = Backoff::new();
+        let latest = LatestTasks::new(self.client, self.layout);
         loop {
-            let mut batch = match self.plan(todo.clone()).await {
+            let mut batch = match self.plan(todo.clone(), &latest).await {
                 Ok(batch) if batch.members.is_empty() => return Ok(()),
                 Ok(batch) => batch,
                 Err(error) => {
@@ -304,11 +307,15 @@ impl<'a> Retry<'a> {
     }
 
     /// Collects `todo` and the tasks that have failed because of them, until a multi is full.
-    async fn plan(&mut self, mut todo: VecDeque<Candidate>) -> Result<Batch, Error> {
+    async fn plan(
+        &mut self,
+        mut todo: VecDeque<Candidate>,
+        latest: &LatestTasks<'_>,
+    ) -> Result<Batch, Error> {
         let client = self.client;
         let layout = self.layout;
         let mut batch = Batch::default();
-        let mut exclusion = Exclusion::new(client, layout);
+        let mut exclusion = Exclusion::new(client, layout, latest);
         while !todo.is_empty() {
             let creator = layout.creator(client).await?;
             let mut found = self.read_next(&mut todo, &batch).await?;

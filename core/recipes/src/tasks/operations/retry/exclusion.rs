@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet};
 
 use futures::future::{OptionFuture, join_all};
-use pinfold_client::{Client, Error, MultiOp};
+use pinfold_client::{Client, Error, MultiOp, Stat};
 
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::znode::none_if_missing;
@@ -37,13 +37,19 @@ type Contest = Result<Claim, TaskId>;
 pub(super) struct Exclusion<'a> {
     client: &'a Client,
     layout: &'a Layout,
+    /// Shared by the multis of a retry, because a search reads every unfinished task.
+    latest: &'a LatestTasks<'a>,
     /// The unfinished task of each key or schedule that has been looked at, by its path.
     holders: HashMap<String, TaskId>,
 }
 
 impl<'a> Exclusion<'a> {
-    pub(super) fn new(client: &'a Client, layout: &'a Layout) -> Exclusion<'a> {
-        Exclusion { client, layout, holders: HashMap::new() }
+    pub(super) fn new(
+        client: &'a Client,
+        layout: &'a Layout,
+        latest: &'a LatestTasks<'a>,
+    ) -> Exclusion<'a> {
+        Exclusion { client, layout, latest, holders: HashMap::new() }
     }
 
     /// Decides for each of `letters` whether its task may join the multi, or returns why not.
@@ -130,17 +136,18 @@ impl<'a> Exclusion<'a> {
     async fn contest_schedule(&self, letter: &DeadTask) -> Result<Contest, Error> {
         let client = self.client;
         let layout = self.layout;
-        let Some((name, mut record, version)) = exclusive_schedule(client, layout, letter).await?
+        let Some((name, mut record, stat)) = exclusive_schedule(client, layout, letter).await?
         else {
             return Ok(Ok(Claim::default()));
         };
-        if let Some(holder) = LatestTasks::new(client, layout).unfinished(name, &mut record).await?
+        self.latest.include_changes(stat.mzxid).await?;
+        if let Some(holder) = self.latest.unfinished(name, &mut record).await?
             && holder != letter.task
         {
             return Ok(Err(holder));
         }
         record.head.retried = CompactId::of(&letter.task);
-        let ops = vec![MultiOp::set(layout.schedule(name), record.data(), version)];
+        let ops = vec![MultiOp::set(layout.schedule(name), record.data(), stat.version)];
         Ok(Ok(Claim { ops, key: None }))
     }
 }
@@ -149,17 +156,17 @@ fn key_of(letter: &DeadTask) -> &str {
     letter.head.task.as_ref().map_or("", |task| &task.options.key)
 }
 
-/// Returns the name, the record and the version of the schedule that has submitted the task of
+/// Returns the name, the record and the stat of the schedule that has submitted the task of
 /// `letter`, if its runs must not overlap.
 pub(crate) async fn exclusive_schedule<'a>(
     client: &Client,
     layout: &Layout,
     letter: &'a DeadTask,
-) -> Result<Option<(&'a str, ScheduleRecord, i32)>, Error> {
+) -> Result<Option<(&'a str, ScheduleRecord, Stat)>, Error> {
     let Some(name) = schedule_of(&letter.head.id) else { return Ok(None) };
     let found = none_if_missing(client.get(&layout.schedule(name)).await)?;
     Ok(found.and_then(|(data, stat)| {
         let record = ScheduleRecord::read(&data, &stat).ok()?;
-        (record.overlap() == Overlap::Skip).then_some((name, record, stat.version))
+        (record.overlap() == Overlap::Skip).then_some((name, record, stat))
     }))
 }

@@ -13,6 +13,7 @@ use crate::base::session::after_partial_write;
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::locate::locate;
+use crate::tasks::operations::overlap::LatestTasks;
 use crate::tasks::operations::submission::GuardedKey;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::mark::Sequel;
@@ -21,13 +22,14 @@ use crate::tasks::record::mark::Sequel;
 pub(super) async fn retry_stopping(
     client: &Client,
     layout: &Layout,
+    latest: &LatestTasks<'_>,
     task: &TaskId,
 ) -> Result<RetryOutcome, Error> {
     // The cancellation that a write may have changed although its reply was lost.
     let mut backoff = Backoff::new();
     let mut doubted = None;
     loop {
-        match attempt(client, layout, task, &mut doubted).await {
+        match attempt(client, layout, latest, task, &mut doubted).await {
             Ok(outcome) => return Ok(outcome),
             Err(error) if super::is_conflict(layout, &error) => backoff.wait().await,
             Err(error) => {
@@ -41,6 +43,7 @@ pub(super) async fn retry_stopping(
 async fn attempt(
     client: &Client,
     layout: &Layout,
+    latest: &LatestTasks<'_>,
     task: &TaskId,
     doubted: &mut Option<String>,
 ) -> Result<RetryOutcome, Error> {
@@ -54,11 +57,11 @@ async fn attempt(
     let Some((letter, mut marked)) = marked.and_then(|it| Some((it.pending_letter()?, it))) else {
         return Ok(RetryOutcome::NotFailed);
     };
-    let Claim { mut ops, key } = match Exclusion::new(client, layout).admit(&[&letter]).await?.pop()
-    {
-        Some(Err(reason)) => return Ok(RetryOutcome::Refused(reason)),
-        admission => admission.and_then(Result::ok).unwrap_or_default(),
-    };
+    let Claim { mut ops, key } =
+        match Exclusion::new(client, layout, latest).admit(&[&letter]).await?.pop() {
+            Some(Err(reason)) => return Ok(RetryOutcome::Refused(reason)),
+            admission => admission.and_then(Result::ok).unwrap_or_default(),
+        };
     marked.mark.then = Sequel::Retry;
     ops.extend(marked.write_ops(layout));
     bulk::multi(client, ops).await.inspect_err(|error| {
