@@ -249,7 +249,11 @@ impl<'a> Submitter<'a> {
         task.history.submitted = submitted;
         task.options.exclusive |= record.overlap() == Overlap::Skip;
         let task = [(task, payload.clone())];
-        self.admission.lock().await.admit_to_quota((self.client, self.layout), task.iter()).await?;
+        self.admission
+            .lock()
+            .await
+            .admit_to_quota((self.client, self.layout), task.iter(), Instant::now())
+            .await?;
         let creator = self.layout.creator(self.client).await?;
         let path = new_task_path(self.client, self.layout).await?;
         let mut ops = self.update_ops(name, record, version);

@@ -30,6 +30,7 @@ use futures::future::join3;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::ConnectionLoss;
 use pinfold_client::{Client, Error, Outcome};
+use tokio::time::Instant;
 
 use crate::base::bulk::{read_all, window};
 use crate::base::payload::{check_size_limit, max_payload};
@@ -263,6 +264,7 @@ impl<'a> Submission<'a> {
         let client = &self.client.clone();
         let layout = self.layout;
         let sequencer = self.sequencer;
+        let queued_at = Instant::now();
         // The keys and the ACL are read while the submission waits for its turn.
         let turn = sequencer.take_turn(client, layout, self.refuted);
         let (used_keys, turn, acl) =
@@ -287,7 +289,7 @@ impl<'a> Submission<'a> {
                 Some(_) => Err(numbers_exhausted(layout)),
             };
         }
-        let admitted = self.admit(&mut turn.admission).await;
+        let admitted = self.admit(&mut turn.admission, queued_at).await;
         let marker = admitted.inspect_err(|refusal| turn.record_error(refusal))?;
         self.checkpoint = checkpoint;
         self.refuted = None;
@@ -327,13 +329,19 @@ impl<'a> Submission<'a> {
 
     /// Finds out how many of the pending tasks may be sent, and returns the marker for them. Fails
     /// if none may.
-    async fn admit(&mut self, admission: &mut Admission) -> Result<Option<Arc<Marker>>, Error> {
+    async fn admit(
+        &mut self,
+        admission: &mut Admission,
+        queued_at: Instant,
+    ) -> Result<Option<Arc<Marker>>, Error> {
         let queue = (&self.client, self.layout);
-        admission.admit_to_backlog(queue, self.todo.len() as u64, self.max_waiting).await?;
+        admission
+            .admit_to_backlog(queue, self.todo.len() as u64, self.max_waiting, queued_at)
+            .await?;
         if self.duplicates.is_empty() {
             self.max_waiting = 0;
         }
-        self.admitted = admission.admit_to_quota(queue, self.pending_tasks()).await?;
+        self.admitted = admission.admit_to_quota(queue, self.pending_tasks(), queued_at).await?;
         self.sequencer.markers.get(&self.client, self.layout).await
     }
 

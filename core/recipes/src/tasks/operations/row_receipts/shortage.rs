@@ -8,6 +8,7 @@ use std::iter::once;
 use bytes::Bytes;
 use pinfold_client::ErrorCode::QuotaExceeded;
 use pinfold_client::{Client, Error, MultiOp};
+use tokio::time::Instant;
 
 use crate::base::payload::max_payload;
 use crate::base::znode::none_if_missing;
@@ -72,7 +73,11 @@ impl Probe<'_> {
 
     async fn admit(&mut self, head: TaskHead, payload: Bytes) -> Result<QuotaVerdict, Error> {
         let task = (head, payload);
-        match self.admission.admit_to_quota((self.client, self.layout), once(&task)).await {
+        match self
+            .admission
+            .admit_to_quota((self.client, self.layout), once(&task), Instant::now())
+            .await
+        {
             Ok(_) => Ok(QuotaVerdict::Fits),
             Err(error) if !error.is(QuotaExceeded) => Err(error),
             Err(_) if self.admission.lacks_znodes() => Ok(QuotaVerdict::LacksZnodes),

@@ -3,6 +3,9 @@
 //! A submitter refuses a task if the backlog has reached `max_waiting`, or if the task would use
 //! the part of a hard quota that accepted tasks need in order to finish. Submitters do not
 //! coordinate. Each one reads how much room is left, uses a small share of it, and reads again.
+//!
+//! A reading also refuses the submissions that were already waiting when it was requested. If each
+//! of them read again in its turn, refusals would queue up and delay all other submissions.
 
 mod quota;
 
@@ -38,11 +41,28 @@ struct BacklogReading {
     waiting: u64,
     /// The number of tasks that have been admitted since the reading.
     admitted: u64,
+    requested_at: Instant,
     expires: Instant,
+}
+
+impl BacklogReading {
+    /// Returns `QUEUE_FULL` if `count` more tasks would have exceeded `max_waiting`.
+    fn check_room(&self, layout: &Layout, count: u64, max_waiting: u64) -> Result<(), Error> {
+        let waiting = self.waiting;
+        if waiting + count <= max_waiting {
+            return Ok(());
+        }
+        let message = format!(
+            "cannot add {count} to the {waiting} waiting tasks, because max_waiting is \
+             {max_waiting}"
+        );
+        Err(Error::new(ErrorKind::QUEUE_FULL, message).with_path(layout.root()))
+    }
 }
 
 impl Admission {
     /// Admits `count` tasks to the backlog, either all or none. A `max_waiting` of 0 is no limit.
+    /// The submission has been waiting for its turn since `queued_at`.
     ///
     /// # Errors
     /// Returns `QUEUE_FULL` if more than `max_waiting` tasks would be waiting.
@@ -51,25 +71,42 @@ impl Admission {
         (client, layout): (&Client, &Layout),
         count: u64,
         max_waiting: u64,
+        queued_at: Instant,
     ) -> Result<(), Error> {
-        let is_within_share = self.backlog.as_mut().is_some_and(|reading| {
+        if let Some(reading) = &mut self.backlog {
+            if max_waiting > 0 && reading.requested_at > queued_at {
+                reading.check_room(layout, count, max_waiting)?;
+            }
             reading.admitted += count;
-            reading.admitted <= max_waiting.saturating_sub(reading.waiting) / BACKLOG_SHARES
-                && Instant::now() < reading.expires
-        });
-        if max_waiting == 0 || is_within_share {
+            let share = max_waiting.saturating_sub(reading.waiting) / BACKLOG_SHARES;
+            if reading.admitted <= share && Instant::now() < reading.expires {
+                return Ok(());
+            }
+        }
+        if max_waiting == 0 {
             return Ok(());
         }
+
+        let requested_at = Instant::now();
         let waiting = count_waiting(client, layout).await?;
-        if waiting + count > max_waiting {
-            let message = format!(
-                "cannot add {count} to the {waiting} waiting tasks, because max_waiting is \
-                 {max_waiting}"
-            );
-            return Err(Error::new(ErrorKind::QUEUE_FULL, message).with_path(layout.root()));
-        }
         let expires = Instant::now() + READING_LIFETIME;
-        self.backlog = Some(BacklogReading { waiting, admitted: count, expires });
+        let reading =
+            self.backlog.insert(BacklogReading { waiting, admitted: 0, requested_at, expires });
+        reading.check_room(layout, count, max_waiting)?;
+        reading.admitted = count;
+        Ok(())
+    }
+
+    /// Looks up the queue's hard quota if it is unknown or may have changed.
+    pub(super) async fn find_quota(
+        &mut self,
+        client: &Client,
+        layout: &Layout,
+    ) -> Result<(), Error> {
+        self.quota.take_if(|watch| watch.is_outdated(client));
+        if self.quota.is_none() {
+            self.quota = Some(Box::pin(QuotaWatch::start(client, layout)).await?);
+        }
         Ok(())
     }
 
@@ -81,15 +118,12 @@ impl Admission {
         &mut self,
         (client, layout): (&Client, &Layout),
         tasks: impl Iterator<Item = &(TaskHead, Bytes)>,
+        queued_at: Instant,
     ) -> Result<usize, Error> {
-        self.quota.take_if(|watch| watch.is_outdated(client));
-        let watch = match &mut self.quota {
-            Some(watch) => watch,
-            unknown => unknown.insert(Box::pin(QuotaWatch::start(client, layout)).await?),
-        };
-        match &mut watch.quota {
+        self.find_quota(client, layout).await?;
+        match self.quota.as_mut().and_then(|watch| watch.quota.as_mut()) {
             Some(quota) if !is_planted(client, Failpoint::FillQuota) => {
-                Box::pin(quota.admit(client, layout, tasks)).await
+                Box::pin(quota.admit(client, layout, tasks, queued_at)).await
             }
             _ => Ok(usize::MAX),
         }

@@ -3,6 +3,7 @@
 //! Without a receipt, such a row would create a task if it were relayed again after the key's end.
 
 use pinfold_client::Error;
+use tokio::time::Instant;
 
 use super::Submission;
 use super::admission::explain_refusal;
@@ -16,7 +17,10 @@ impl Submission<'_> {
         let (mut turn, _) = self.sequencer.take_turn(client, layout, None).await?;
         // Receipts must not use the room that accepted tasks need, any more than new tasks may.
         let tasks: Vec<_> = self.adopted.iter().map(|index| &self.items[*index]).collect();
-        let admitted = turn.admission.admit_to_quota((client, layout), tasks.into_iter()).await?;
+        let admitted = turn
+            .admission
+            .admit_to_quota((client, layout), tasks.into_iter(), Instant::now())
+            .await?;
         drop(turn);
         let creator = layout.creator(client).await?;
         let mut bytes = 0;

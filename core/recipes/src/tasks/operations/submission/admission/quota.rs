@@ -119,6 +119,14 @@ impl QuotaWatch {
     }
 }
 
+/// The usage of a quota and the length of the backlog, which are read together.
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    used: Usage,
+    waiting: i64,
+    requested_at: Instant,
+}
+
 /// A quota with a hard limit, and this submitter's share of its free room.
 #[derive(Debug)]
 pub(super) struct HardQuota {
@@ -131,6 +139,7 @@ pub(super) struct HardQuota {
     growth: Usage,
     /// The time at which the usage must be read again, even if some of the share is left.
     expires: Instant,
+    latest: Option<Reading>,
     /// Whether the latest refusal was due to the limit on znodes, and not to that on bytes.
     pub(super) lacks_znodes: bool,
 }
@@ -149,6 +158,7 @@ impl HardQuota {
             share,
             growth: GROWTH,
             expires,
+            latest: None,
             lacks_znodes: false,
         })
     }
@@ -159,6 +169,7 @@ impl HardQuota {
         client: &Client,
         layout: &Layout,
         tasks: impl Iterator<Item = &(TaskHead, Bytes)>,
+        queued_at: Instant,
     ) -> Result<usize, Error> {
         let mut tasks = tasks.peekable();
         let first = tasks.peek().map_or(Usage::default(), |task| Usage::of_task(task));
@@ -166,12 +177,19 @@ impl HardQuota {
             self.expect_growth(head);
         }
         if Instant::now() >= self.expires || !self.share.covers(first) {
+            let with_root = |error: Error| error.with_path(layout.root());
+            if let Some(reading) = self.latest.filter(|reading| reading.requested_at > queued_at) {
+                // That reading can only refuse the task, because its share may have been used.
+                self.share_of(reading, first).map_err(with_root)?;
+            }
+
+            let requested_at = Instant::now();
             let stats = client.get(&quota_path(&self.owner, "stats"));
             let waiting = count_waiting(client, layout);
             let Some((stats, _)) = none_if_rejected(stats.await)? else { return Ok(usize::MAX) };
             let used = Usage::parse(&stats, ["count", "bytes"], 0);
             let waiting = none_if_rejected(waiting.await)?.unwrap_or(0) as i64;
-            self.renew_share(used, waiting, first).map_err(|it| it.with_path(layout.root()))?;
+            self.renew_share(Reading { used, waiting, requested_at }, first).map_err(with_root)?;
         }
         Ok(tasks.take_while(|task| self.take_room(task)).count())
     }
@@ -187,14 +205,24 @@ impl HardQuota {
     }
 
     /// Takes a new share of the free room, which covers at least `cost`.
-    fn renew_share(&mut self, used: Usage, waiting: i64, cost: Usage) -> Result<(), Error> {
-        let limits = self.limits;
+    fn renew_share(&mut self, reading: Reading, cost: Usage) -> Result<(), Error> {
+        self.latest = Some(reading);
         self.expires = Instant::now();
+        self.share = self.share_of(reading, cost)?;
+        if self.limits.covers(reading.used) {
+            self.expires += READING_LIFETIME;
+        }
+        Ok(())
+    }
+
+    /// Returns the share that `reading` allows, or `QUOTA_EXCEEDED` if it has no room for `cost`.
+    fn share_of(&mut self, reading: Reading, cost: Usage) -> Result<Usage, Error> {
+        let Reading { used, waiting, .. } = reading;
+        let limits = self.limits;
         // Clients cannot see whether the servers enforce quotas. Once a limit has been passed there
         // is no reserve to protect, so the servers decide.
         if !limits.covers(used) {
-            self.share = Usage { znodes: UNLIMITED, bytes: UNLIMITED };
-            return Ok(());
+            return Ok(Usage { znodes: UNLIMITED, bytes: UNLIMITED });
         }
         let share = |unit: &str, limit: i64, used: i64, reserved: i64, cost: i64| {
             let free = (limit - used).saturating_sub(reserved);
@@ -212,12 +240,10 @@ impl HardQuota {
         let bytes = reserve(limits.bytes, SMALL_RESERVE.bytes) + waiting * self.growth.bytes;
         let znode_share = share("znodes", limits.znodes, used.znodes, znodes, cost.znodes);
         self.lacks_znodes = znode_share.is_err();
-        self.share = Usage {
+        Ok(Usage {
             znodes: znode_share?,
             bytes: share("bytes", limits.bytes, used.bytes, bytes, cost.bytes)?,
-        };
-        self.expires += READING_LIFETIME;
-        Ok(())
+        })
     }
 }
 
@@ -249,6 +275,10 @@ mod tests {
         HardQuota::new("/app", limits.as_bytes())
     }
 
+    fn reading(used: Usage, waiting: i64) -> Reading {
+        Reading { used, waiting, requested_at: Instant::now() }
+    }
+
     #[test]
     fn only_hard_limits_count() {
         let limits = |text| quota(text).map(|quota| (quota.limits.znodes, quota.limits.bytes));
@@ -263,7 +293,9 @@ mod tests {
     fn share_shrinks_to_one_task_before_the_reserve() {
         let mut quota = quota("countHardLimit=100000").expect("a hard limit");
         let mut share = |znodes| {
-            quota.renew_share(Usage { znodes, bytes: 0 }, znodes, TASK).map(|()| quota.share.znodes)
+            quota
+                .renew_share(reading(Usage { znodes, bytes: 0 }, znodes), TASK)
+                .map(|()| quota.share.znodes)
         };
         assert_eq!([share(26_000), share(89_999)], [Ok(1_000), Ok(1)]);
         for used in [90_000, 100_000] {
@@ -277,7 +309,7 @@ mod tests {
     fn each_waiting_task_reserves_bytes_for_its_result() {
         let mut quota = quota("byteHardLimit=1000000").expect("a hard limit");
         let used = Usage { znodes: 0, bytes: 400_000 };
-        assert!(quota.renew_share(used, 900, TASK).is_ok());
-        assert!(quota.renew_share(used, 1_000, TASK).is_err());
+        assert!(quota.renew_share(reading(used, 900), TASK).is_ok());
+        assert!(quota.renew_share(reading(used, 1_000), TASK).is_err());
     }
 }
