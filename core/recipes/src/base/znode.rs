@@ -9,6 +9,8 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::internal::ensure_chroot;
 use pinfold_client::{Acl, Client, CreateMode, Created, Error, ErrorCode, MultiOp, Stat};
 
+use crate::base::bulk::window;
+
 /// Converts a `NO_NODE` error to `Ok(None)`.
 pub(crate) fn none_if_missing<T>(outcome: Result<T, Error>) -> Result<Option<T>, Error> {
     match outcome {
@@ -47,7 +49,7 @@ pub(crate) async fn create_with_parents(
     // Retry a few times, because another client may be deleting the ancestors concurrently.
     for _ in 0..3 {
         match create().await {
-            Err(error) if error.is(NoNode) => create_path(client, parent(path)).await?,
+            Err(error) if error.is(NoNode) => create_missing_path(client, parent(path)).await?,
             outcome => return outcome,
         }
     }
@@ -82,21 +84,31 @@ pub(crate) async fn ensure_znodes(client: &Client, paths: &[impl AsRef<str>]) ->
 /// Creates `path` and its ancestors as empty persistent znodes, unless they already exist. The
 /// ancestors include the chroot.
 pub(crate) async fn create_path(client: &Client, path: &str) -> Result<(), Error> {
+    // The path usually exists, and a read is cheaper than a create that fails.
+    if path != "/" && client.exists(path).await?.is_some() {
+        return Ok(());
+    }
+    create_missing_path(client, path).await
+}
+
+/// Does the same as [`create_path`], for a caller that has just found `path` missing.
+pub(crate) async fn create_missing_path(client: &Client, path: &str) -> Result<(), Error> {
     if path == "/" {
         return ensure_chroot(client).await;
     }
-    // Check first whether the path exists, as it usually does. One read is cheaper than sending a
-    // failing create request for each path component.
-    if client.exists(path).await?.is_some() {
-        return Ok(());
+    match ensure_znodes(client, &[path]).await {
+        Err(error) if error.is(NoNode) => {}
+        created => return created,
     }
-    let ends = path.char_indices().skip(1).filter(|(_, c)| *c == '/').map(|(index, _)| index);
-    for end in ends.chain([path.len()]) {
-        let ancestor = &path[..end];
-        match ensure_znodes(client, &[ancestor]).await {
-            Err(error) if error.is(NoNode) && parent(ancestor) == "/" => {
+
+    // The server applies the creates in order, so they can share a round trip.
+    let ancestors = path.match_indices('/').skip(1).map(|(end, _)| &path[..end]);
+    let paths: Vec<&str> = ancestors.chain([path]).collect();
+    for paths in paths.chunks(window(client, usize::MAX)) {
+        match ensure_znodes(client, paths).await {
+            Err(error) if error.is(NoNode) && error.path().map(parent) == Some("/") => {
                 ensure_chroot(client).await?;
-                ensure_znodes(client, &[ancestor]).await?;
+                ensure_znodes(client, paths).await?;
             }
             created => created?,
         }

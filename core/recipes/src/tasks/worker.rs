@@ -9,6 +9,7 @@ pub(crate) mod host;
 pub(crate) mod outcome;
 pub(crate) mod pause_marker;
 pub(crate) mod prefetch;
+mod recent_results;
 mod released;
 mod settler;
 pub(crate) mod slots;

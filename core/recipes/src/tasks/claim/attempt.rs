@@ -6,6 +6,7 @@ use futures::future::{TryJoin, try_join};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Pending, Stat};
+use rustc_hash::FxHashMap;
 
 use crate::base::bulk;
 use crate::base::bulk::Batcher;
@@ -96,7 +97,7 @@ impl ClaimAttempt {
             }
             let mut payload = held_task.payload.clone();
             if held_task.has_placeholders() {
-                match Box::pin(held_task.resolve_payload(client)).await {
+                match Box::pin(held_task.resolve_payload(client, FxHashMap::default())).await {
                     Ok(resolved) => payload = resolved,
                     Err(Unresolved::Interrupted(error)) => return Err(error),
                     Err(Unresolved::Ended(settlement)) => {

@@ -37,7 +37,7 @@ use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::operations::clock::{now, read_server_time, refresh_server_time};
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::identity::generate_id;
-use crate::tasks::operations::inputs::check_inputs;
+use crate::tasks::operations::inputs::{LatestStep, check_inputs};
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::operations::metrics::{
     QueueCounts, QueueMetrics, QueueReport, counts, dead_bytes, latencies,
@@ -83,6 +83,7 @@ struct Inner {
     /// The generated worker ID for claims that do not specify one.
     generated_id: OnceLock<String>,
     discards: Arc<DiscardLog>,
+    latest_step: Mutex<Option<LatestStep>>,
 }
 
 impl Inner {
@@ -96,6 +97,7 @@ impl Inner {
             last_check: Mutex::default(),
             generated_id: OnceLock::new(),
             discards: Arc::default(),
+            latest_step: Mutex::default(),
         }
     }
 }
@@ -189,7 +191,7 @@ impl TaskQueue {
         &self,
         batch: Vec<(Bytes, TaskOptions)>,
     ) -> Result<Vec<SubmittedTask>, Error> {
-        let Inner { client, layout, sequencer, .. } = &*self.inner();
+        let Inner { client, layout, sequencer, latest_step, .. } = &*self.inner();
         check_distinct_keys(&batch)?;
         let policies = batch.iter().map(|(_, options)| options.key_policy());
         let policies = policies.collect::<Result<Vec<_>, Error>>()?;
@@ -208,13 +210,22 @@ impl TaskQueue {
             .into_iter()
             .map(|(payload, options)| Ok((options.head(&payload, now_ms, max_bytes)?, payload)));
         let mut records = records.collect::<Result<Vec<_>, Error>>()?;
-        check_inputs(client, layout, &mut records).await?;
+
+        let has_inputs = records.iter().any(|(head, _)| head.options.links.has_dependencies());
+        if has_inputs && !lock(latest_step).is_some_and(|step| step.precedes(&records)) {
+            check_inputs(client, layout, &mut records).await?;
+        }
+
         let submission = Submission::new((client, layout), sequencer, records)?;
         if let Some(task) = place.wait().await {
             return Ok(vec![SubmittedTask::found(task)]);
         }
         let submission = submission.with_max_waiting(max_waiting.into());
+        let started = Instant::now();
         let tasks = self.run_submission(submission.with_key_policies(policies)).await?;
+        if has_inputs && let [SubmittedTask { id, existed: false }] = &tasks[..] {
+            *lock(latest_step) = LatestStep::new(id, started.elapsed());
+        }
         place.finish(&tasks);
         Ok(tasks)
     }

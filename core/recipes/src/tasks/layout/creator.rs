@@ -15,7 +15,7 @@ use pinfold_client::{Acl, Client, CreateMode, Created, Error, MultiOp, Pending};
 use crate::base::owned_znode::OwnedZnode;
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
-use crate::base::znode::{create_at_version_ops, create_path, ensure_znodes};
+use crate::base::znode::{create_at_version_ops, create_missing_path, create_path, ensure_znodes};
 use crate::tasks::record::{TaskHead, WorkerHead, assignment_version, waiting_version};
 
 /// Creates znodes with the ACL of their queue.
@@ -96,6 +96,15 @@ impl Creator {
     /// Creates `path` and its ancestors, unless they exist.
     pub(crate) async fn create_path(&self, client: &Client, path: &str) -> Result<(), Error> {
         create_path(&self.attach(client), path).await
+    }
+
+    /// Does the same as [`Creator::create_path`], for a caller that has just found `path` missing.
+    pub(crate) async fn create_missing_path(
+        &self,
+        client: &Client,
+        path: &str,
+    ) -> Result<(), Error> {
+        create_missing_path(&self.attach(client), path).await
     }
 
     /// Creates an empty persistent znode at each path that has none.

@@ -1,6 +1,7 @@
 //! Reads the inputs of a task: when it is submitted, when it starts, and to report its status.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -10,6 +11,7 @@ use pinfold_client::{Client, Error};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::de::IgnoredAny;
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -41,6 +43,8 @@ const MAX_FAILURES_IN_FLIGHT: usize = 16;
 /// A submission checks this many of its oldest inputs, which expire first, and as many of its
 /// newest. The master checks all of them, so reading more would only slow a large fan-in down.
 const CHECKED_AT_EACH_END: usize = 32;
+/// The longest time for which a [`LatestStep`] replaces a read.
+const MAX_STEP_AGE: Duration = Duration::from_millis(20);
 
 /// Returns the message for an input of which the queue has no record.
 pub(crate) fn missing_input(input: CompactId) -> String {
@@ -56,7 +60,7 @@ pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Err
         if is_skipped || client.exists(&path).await?.is_some() {
             return Ok(());
         }
-        layout.creator(client).await?.create_path(client, &path).await
+        layout.creator(client).await?.create_missing_path(client, &path).await
     };
     match retry_on_disconnect(client, create).await {
         Err(error) if classify(&error) == ErrorClass::Rejected => {
@@ -72,6 +76,29 @@ pub(crate) async fn exists(client: &Client, layout: &Layout, task: &TaskId) -> R
     let reads = [layout.task(task), layout.result(task)].map(|path| client.exists(&path));
     let is_found = try_join_all(reads).await?.iter().any(Option::is_some);
     Ok(is_found || locate(client, layout, task).await?.is_some_and(|it| !it.is_deleted(task)))
+}
+
+/// A task with inputs that a handle has just created. The next step of a chain needs no
+/// [`check_inputs`], because its input exists and the queue already keeps IDs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LatestStep {
+    task: CompactId,
+    expires: Instant,
+}
+
+impl LatestStep {
+    /// Notes a task whose submission `took` this long. The note lasts for about half a round trip,
+    /// which is also the age of a read's reply.
+    pub(crate) fn new(task: &TaskId, took: Duration) -> Option<LatestStep> {
+        let expires = Instant::now() + (took / 2).min(MAX_STEP_AGE);
+        Some(LatestStep { task: CompactId::of(task)?, expires })
+    }
+
+    /// Returns `true` if this step is recent, and is the only input of all `tasks`.
+    pub(crate) fn precedes(self, tasks: &[(TaskHead, Bytes)]) -> bool {
+        Instant::now() < self.expires
+            && tasks.iter().all(|(head, _)| head.options.links.inputs() == [self.task])
+    }
 }
 
 /// Returns `INVALID_ARGUMENT` if an input of the new tasks is found to be missing.
@@ -228,9 +255,13 @@ impl HeldTask {
     }
 
     /// Returns the payload with each placeholder replaced by the result of its input. The call
-    /// retries after a disconnect.
-    pub(crate) async fn resolve_payload(&self, client: &Client) -> Result<Bytes, Unresolved> {
-        let results = self.read_results(client).await?;
+    /// reads the results that are not `known`, and retries after a disconnect.
+    pub(crate) async fn resolve_payload(
+        &self,
+        client: &Client,
+        known: FxHashMap<CompactId, Bytes>,
+    ) -> Result<Bytes, Unresolved> {
+        let results = self.read_results(client, known).await?;
         let mut placeholders = self.head.options.links.placeholders().to_vec();
         if is_planted(client, Failpoint::SortInputs) {
             let mut inputs: Vec<_> = placeholders.iter().map(|(_, input)| *input).collect();
@@ -243,12 +274,15 @@ impl HeldTask {
     async fn read_results(
         &self,
         client: &Client,
+        mut results: FxHashMap<CompactId, Bytes>,
     ) -> Result<FxHashMap<CompactId, Bytes>, Unresolved> {
-        let inputs = self.head.options.links.outputs();
+        // An invalid result is read like an unknown one, which reports the error.
+        results.retain(|_, result| check_json(result).is_ok());
+        let mut inputs = self.head.options.links.outputs();
+        inputs.retain(|input| !results.contains_key(input));
         let get = |input: CompactId| bulk::get(client, &self.layout.result(&input.expand()));
         let mut unsent = inputs.iter().copied();
         let mut in_flight = VecDeque::new();
-        let mut results = FxHashMap::default();
         let mut bytes = 0_usize;
         let mut failed = Vec::new();
         loop {
@@ -330,14 +364,15 @@ fn unreadable(input: CompactId, error: Error) -> Unresolved {
     }
 }
 
+fn check_json(result: &[u8]) -> Result<(), String> {
+    let text = str::from_utf8(result).map_err(|error| error.to_string())?;
+    serde_json::from_str::<IgnoredAny>(text).map(drop).map_err(|error| error.to_string())
+}
+
 /// Returns the result in a record. It must be one JSON value, because any other text could change
 /// the meaning of the payload around it.
 pub(crate) fn json_result(input: CompactId, record: &Bytes) -> Result<Bytes, Failure> {
-    let checked = split(record).and_then(|(_, result)| {
-        let text = str::from_utf8(&result).map_err(|error| error.to_string())?;
-        serde_json::from_str::<IgnoredAny>(text).map_err(|error| error.to_string())?;
-        Ok(result)
-    });
+    let checked = split(record).and_then(|(_, result)| check_json(&result).map(|()| result));
     checked.map_err(|problem| {
         Failure::fatal(format!("the result of input {} is not JSON: {problem}", input.expand()))
     })

@@ -14,6 +14,7 @@ use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{Cause, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
+use crate::tasks::worker::recent_results::RecentResults;
 use crate::tasks::worker::settler::Settlements;
 use crate::tasks::worker::table::TaskTable;
 
@@ -46,6 +47,7 @@ pub(crate) struct HeldTasks {
     pub(crate) outlasts_outages: AtomicBool,
     /// The failed attempts. The queue only exists once the application has asked for one.
     pub(crate) failures: OnceLock<EventQueue<FailedAttempt>>,
+    pub(super) recent_results: Mutex<RecentResults>,
 }
 
 impl HeldTasks {
@@ -61,6 +63,7 @@ impl HeldTasks {
             exclusive: watch::Sender::new(None),
             outlasts_outages: AtomicBool::new(false),
             failures: OnceLock::new(),
+            recent_results: Mutex::default(),
         }
     }
 

@@ -138,6 +138,14 @@ impl Settler {
     }
 
     fn finish_batch(&self, requests: Vec<Request>) {
+        for Request { held_task, settlement, .. } in &requests {
+            // A task with inputs is likely to be an input itself.
+            if let Settlement::Done(result) = settlement
+                && held_task.has_placeholders()
+            {
+                lock(&self.held_tasks.recent_results).insert(held_task, result);
+            }
+        }
         self.held_tasks.update(|table| {
             requests.iter().for_each(|request| table.finish_settlement(&request.held_task, false));
         });

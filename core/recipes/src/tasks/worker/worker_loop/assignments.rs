@@ -14,6 +14,7 @@ use futures::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use pinfold_client::{
     AddWatchMode, Client, Error, ErrorKind, EventKind, MultiOp, SessionState, Stat, WatchEvent,
 };
+use pinfold_system::internal::lock;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -104,7 +105,7 @@ impl WorkerLoop {
             for held_task in self.held_tasks.apply(TaskTable::take_unread) {
                 let held_tasks = Arc::clone(&self.held_tasks);
                 let client = self.client.clone();
-                tokio::spawn(resolve_inputs(held_tasks, client, held_task));
+                tokio::spawn(resolve_inputs(held_tasks, client, held_task, registered));
             }
             let mut fetched = Vec::new();
             let mut written = None;
@@ -146,8 +147,14 @@ impl WorkerLoop {
 
 /// Reads the results that a starting task receives, or ends the attempt if that is impossible. This
 /// outlasts a disconnect.
-async fn resolve_inputs(held_tasks: Arc<HeldTasks>, client: Client, held_task: Arc<HeldTask>) {
-    let settlement = match held_task.resolve_payload(&client).await {
+async fn resolve_inputs(
+    held_tasks: Arc<HeldTasks>,
+    client: Client,
+    held_task: Arc<HeldTask>,
+    registered: i64,
+) {
+    let known = lock(&held_tasks.recent_results).inputs_of(&held_task, registered);
+    let settlement = match held_task.resolve_payload(&client, known).await {
         Ok(payload) => return held_tasks.update(|table| table.on_resolved(&held_task, payload)),
         // The worker loop drops all tasks when the session ends.
         Err(Unresolved::Interrupted(_)) => return,
