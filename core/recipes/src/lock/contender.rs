@@ -15,7 +15,7 @@
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::internal::BoundWrites;
-use pinfold_client::{Client, Error, Stat, Watch};
+use pinfold_client::{Acl, Client, CreateMode, Error, Stat, Watch};
 use tokio::runtime::Handle;
 
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -161,17 +161,16 @@ impl Contender {
         let client = &self.client;
         let parent = &self.parent.path;
         let template = format!("{parent}/{}", self.name_prefix);
-        let create = || async {
+        let create_and_list = || async {
+            let mode = CreateMode::EphemeralSequential;
+            let created = client.create(&template, data.clone(), mode, &Acl::client_default());
             // Pipeline the listing after the create, so that both take a single round trip.
-            let (created, listed) = tokio::join!(
-                biased;
-                self.parent.create_child(client, &template, &data),
-                async { client.get_children(parent).await },
-            );
-            let created = created?;
-            let listed = listed.ok().map(|(names, stat)| (names, Departures::of(&stat)));
+            let listed = client.get_children(parent);
+            let created = created.await?;
+            let listed = listed.await.ok().map(|(names, stat)| (names, Departures::of(&stat)));
             Ok((created.path, Some(created.stat), listed))
         };
+        let create = || self.parent.create_child(client, create_and_list);
         let find = || async {
             let first = self.find().await?.into_iter().next();
             Ok(first.map(|path| (path, None, None)))
@@ -282,12 +281,7 @@ impl Contender {
 
     /// Reads the queue and returns this contender's current blocker.
     async fn blocker(&mut self) -> Result<Blocker, Error> {
-        // We can only use the initial list of children if it includes our znode. It does not if our
-        // first create request failed because the parent was missing.
-        let is_own = |name: &String| name.starts_with(&self.name_prefix);
-        if let Some((names, departures)) = self.initial_children.take()
-            && names.iter().any(is_own)
-        {
+        if let Some((names, departures)) = self.initial_children.take() {
             return self.blocker_among(&names, departures).await;
         }
         let listed =

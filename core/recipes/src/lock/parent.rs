@@ -6,11 +6,11 @@
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, NotEmpty, Unimplemented};
-use pinfold_client::{Acl, Client, CreateMode, Created, Error};
+use pinfold_client::{Client, CreateMode, Error};
 
 use crate::base::retry::Backoff;
 use crate::base::session::invalid_argument;
-use crate::base::znode::{create_path, create_with_parents};
+use crate::base::znode::{create_missing_path, create_with_parents};
 use crate::lock::sequence;
 
 /// How often a contender creates a missing parent before it fails. The parent only disappears
@@ -29,22 +29,22 @@ impl Parent {
         Parent { path: path.to_owned(), removes_when_empty }
     }
 
-    /// Creates an ephemeral sequential child at `template`, and the parent if it is missing.
-    pub(crate) async fn create_child(
+    /// Calls `create`, which creates a child. If the parent is missing, creates it and tries again.
+    pub(crate) async fn create_child<T, F>(
         &self,
         client: &Client,
-        template: &str,
-        data: &Bytes,
-    ) -> Result<Created, Error> {
-        let mode = CreateMode::EphemeralSequential;
-        let acl = Acl::client_default();
+        create: impl Fn() -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
         for _ in 0..MAX_RECREATIONS {
-            match client.create(template, data.clone(), mode, &acl).await {
+            match create().await {
                 Err(error) if error.is(NoNode) => self.create(client).await?,
                 outcome => return outcome,
             }
         }
-        client.create(template, data.clone(), mode, &acl).await
+        create().await
     }
 
     async fn create(&self, client: &Client) -> Result<(), Error> {
@@ -59,7 +59,7 @@ impl Parent {
                 outcome => return outcome.map(drop),
             }
         }
-        create_path(client, &self.path).await
+        create_missing_path(client, &self.path).await
     }
 
     /// Removes or resets the parent, as needed, after the contender at `child` has left.

@@ -44,6 +44,7 @@ pub(crate) mod listing;
 use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
+use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error};
 
 use self::acl::QueueAcl;
@@ -287,10 +288,22 @@ impl Layout {
     /// Creates the root, its ancestors and the queue's parent znodes if they do not exist.
     pub(crate) async fn prepare(&self, client: &Client) -> Result<(), Error> {
         self.expire_acl();
-        self.creator(client).await?.create_path(client, self.root()).await?;
+        let listing = client.get_children(self.root());
+        let creator = self.creator(client).await?;
+        let existing: Vec<String> = match listing.await {
+            Ok((names, _)) => names.iter().map(|name| self.path(&[name])).collect(),
+            Err(error) if error.is(NoNode) => {
+                creator.create_missing_path(client, self.root()).await?;
+                Vec::new()
+            }
+            Err(error) if error.is(NoAuth) => Vec::new(),
+            Err(error) => return Err(error),
+        };
+
         // If the root was missing, another client may have created it with an ACL.
         let creator = self.creator(client).await?;
-        let parents = [
+        // `Numbering` relies on `tasks` being older than `assign`, `results` and `dead`.
+        let mut parents = vec![
             self.master(),
             self.workers(),
             self.tasks(),
@@ -301,6 +314,7 @@ impl Layout {
             self.keys(),
             self.submitters(),
         ];
+        parents.retain(|parent| !existing.contains(parent));
         creator.ensure_znodes(client, &parents).await
     }
 

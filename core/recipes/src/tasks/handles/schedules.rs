@@ -252,8 +252,10 @@ impl Schedules {
     /// Syncs, then returns the names of all schedules in sorted order.
     pub(super) async fn names(&self) -> Result<Vec<String>, Error> {
         let parent = self.layout.schedules();
-        self.client.sync(&parent).await?;
-        let listed = none_if_missing(self.client.get_children(&parent).await)?;
+        let synced = self.client.sync(&parent);
+        let listing = self.client.get_children(&parent);
+        synced.await?;
+        let listed = none_if_missing(listing.await)?;
         let mut names = listed.unwrap_or_default().0;
         names.sort_unstable();
         Ok(names)

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::{BoxFuture, Shared, WeakShared};
+use futures::future::{BoxFuture, OptionFuture, Shared, WeakShared, join};
 use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth, ThrottledOp};
 use pinfold_client::internal::{InheritedAcl, has_default_acl};
 use pinfold_client::{Acl, Client, Error, MultiOp, Outcome, Perms};
@@ -232,8 +232,15 @@ impl Layout {
 
     /// Returns the znode that has the queue's ACL, and that ACL.
     async fn find_acl(&self, client: &Client) -> Result<(String, Found), Error> {
-        Ok(match read(client, &self.tasks()).await? {
-            Found::Missing => (self.root().to_owned(), read(client, self.root()).await?),
+        // Until the queue is known to exist, the root's ACL is read in the same round trip.
+        let may_be_new = matches!(self.state().checked, None | Some((Found::Missing, _)));
+        let of_root = OptionFuture::from(may_be_new.then(|| read(client, self.root())));
+        let (of_tasks, of_root) = join(read(client, &self.tasks()), of_root).await;
+        Ok(match of_tasks? {
+            Found::Missing => match of_root {
+                Some(found) => (self.root().to_owned(), found?),
+                None => (self.root().to_owned(), read(client, self.root()).await?),
+            },
             found => (self.tasks(), found),
         })
     }

@@ -3,6 +3,7 @@
 //! The loop scans the queue, follows changes through one recursive watch, and executes the
 //! scheduler's actions with many requests in flight.
 
+mod arrivals;
 mod scan;
 mod unsent;
 
@@ -10,15 +11,19 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::OptionFuture;
+use futures::future::{OptionFuture, join3};
 use futures::stream::{FuturesOrdered, Stream, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{AddWatchMode, Client, Error, EventKind, SessionState, Watch, WatchEvent};
+use pinfold_client::{
+    AddWatchMode, Client, Error, EventKind, SessionState, Stat, Watch, WatchEvent,
+};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use self::arrivals::Arrivals;
 use self::unsent::Unsent;
 use crate::base::bulk::window;
 use crate::base::events::EventQueue;
@@ -65,6 +70,14 @@ struct Expiries {
     dead: Expiry,
     failed: FailedTasks,
     receipts: Arc<ReceiptKeeper>,
+}
+
+/// The queue's watch during one connection, and the state besides the scheduler that follows it.
+struct QueueWatch<'a> {
+    events: Watch,
+    expiries: &'a Expiries,
+    hidden: HiddenTasks,
+    arrivals: Arrivals,
 }
 
 pub(crate) struct LeaderLoop<'a> {
@@ -123,13 +136,12 @@ impl LeaderLoop<'_> {
     }
 
     async fn lead(&self) -> TermEnd {
-        let mut watch = None;
         let mut scheduler = Scheduler::new(Instant::now());
         let mut backoff = Backoff::new();
         loop {
             let mut states = self.client.states();
             states.mark_unchanged();
-            match self.run_connection(&mut watch, &mut scheduler, &mut states).await {
+            match self.run_connection(&mut scheduler, &mut states).await {
                 Ok(()) => backoff.reset(),
                 Err(TermEnd::Failed(error)) if classify(&error) == ErrorClass::Connection => {}
                 Err(end) => return end,
@@ -143,87 +155,75 @@ impl LeaderLoop<'_> {
     /// Scans the queue, then follows it until the connection is lost.
     async fn run_connection(
         &self,
-        watch: &mut Option<Watch>,
+
         scheduler: &mut Scheduler,
         states: &mut watch::Receiver<SessionState>,
     ) -> Result<(), TermEnd> {
-        let mut active = match watch.take() {
-            Some(active) => active,
-            // One watch covers the whole queue. The client restores it after a reconnect.
-            None => {
-                let mode = AddWatchMode::PersistentRecursive;
-                self.client.add_watch(self.layout.root(), mode).await.map_err(TermEnd::Failed)?
-            }
-        };
-        // The scan compares timestamps with the servers' time, which may have changed since this
-        // session last wrote.
-        refresh_server_time(self.client, self.layout).await;
         scheduler.clear_backlog();
-        let scan = async {
-            let hidden = HiddenTasks::start(self.client, self.layout).await?;
-            Ok::<_, Error>((self.scan_queue(&mut active).await?, hidden))
-        };
-        let scan = scan.await;
-        let mut out = Vec::new();
-        let ended = match scan {
-            Ok((scan, hidden)) => {
-                *scheduler = Scheduler::from_scan(scan, scheduler, Instant::now(), &mut out);
-                // Retention relies on the watch, so it starts over after a disconnect too.
-                let sweep = self.sweep();
-                let receipts = Arc::new(ReceiptKeeper::new(scheduler.graph.pins().clone()));
-                let expiries = Expiries {
-                    results: Expiry::new(RecordKind::Done, self.retention)
-                        .with_receipts(receipts.clone()),
-                    dead: Expiry::new(RecordKind::Dead, self.dead_retention),
-                    failed: FailedTasks::new(scheduler.graph.pins().clone()),
-                    receipts,
-                };
-                let following =
-                    self.follow(scheduler, (&mut active, &expiries, hidden), states, out);
-                // A busy `follow` uses up the task's cooperative budget, so it is polled last.
-                tokio::select! {
-                    biased;
-                    never = expiries.results.run(&sweep, &expiries.failed) => match never {},
-                    never = expiries.dead.run(&sweep, &expiries.failed) => match never {},
-                    never = expiries.receipts.run(&sweep) => match never {},
-                    ended = following => ended?,
-                }
-            }
-            Err(error) if classify(&error) == ErrorClass::Connection => false,
+        let (events, _, hidden) = join3(
+            // One watch covers the whole queue, and precedes every read. It is set for each
+            // connection, because the events of a restored watch have no data.
+            self.client.add_watch(self.layout.root(), AddWatchMode::PersistentRecursive),
+            // The scan compares timestamps with the servers' time, which may have changed since
+            // this session last wrote.
+            refresh_server_time(self.client, self.layout),
+            HiddenTasks::start(self.client, self.layout),
+        )
+        .await;
+        let mut events = events.map_err(TermEnd::Failed)?;
+        let scanned = async { Ok((hidden?, self.scan_queue(&mut events).await?)) };
+        let (hidden, scan) = match scanned.await {
+            Ok(scanned) => scanned,
+            Err(error) if classify(&error) == ErrorClass::Connection => return Ok(()),
             Err(error) => return Err(TermEnd::Failed(error)),
         };
-        if !ended {
-            *watch = Some(active);
+        let mut out = Vec::new();
+        *scheduler = Scheduler::from_scan(scan, scheduler, Instant::now(), &mut out);
+
+        // Retention relies on the watch, so it starts over after a disconnect too.
+        let sweep = self.sweep();
+        let receipts = Arc::new(ReceiptKeeper::new(scheduler.graph.pins().clone()));
+        let expiries = Expiries {
+            results: Expiry::new(RecordKind::Done, self.retention).with_receipts(receipts.clone()),
+            dead: Expiry::new(RecordKind::Dead, self.dead_retention),
+            failed: FailedTasks::new(scheduler.graph.pins().clone()),
+            receipts,
+        };
+        let watch =
+            QueueWatch { events, expiries: &expiries, hidden, arrivals: Arrivals::default() };
+        // A busy `follow` uses up the task's cooperative budget, so it is polled last.
+        tokio::select! {
+            biased;
+            never = expiries.results.run(&sweep, &expiries.failed) => match never {},
+            never = expiries.dead.run(&sweep, &expiries.failed) => match never {},
+            never = expiries.receipts.run(&sweep) => match never {},
+            followed = self.follow(scheduler, watch, states, out) => followed,
         }
-        Ok(())
     }
 
-    /// Processes events and replies until the connection is lost, then waits for the requests in
-    /// flight.
-    ///
-    /// Returns `true` if the watch has also ended.
+    /// Processes events and replies until the connection is lost or the watch ends, then waits for
+    /// the requests in flight.
     async fn follow(
         &self,
         scheduler: &mut Scheduler,
-        (watch, expiries, mut hidden): (&mut Watch, &Expiries, HiddenTasks),
+        mut watch: QueueWatch<'_>,
         states: &mut watch::Receiver<SessionState>,
         mut out: Vec<Action>,
-    ) -> Result<bool, TermEnd> {
+    ) -> Result<(), TermEnd> {
         let requests =
             Requests::new(self.client, self.layout, self.leadership.check(), self.max_attempts);
         // Requests beyond this window are queued, because `IN_FLIGHT_FULL` would force a new scan.
         let max_in_flight = window(self.client, usize::MAX);
         let mut unsent = Unsent::new(self.client, self.layout);
-        // The session paces the fetches itself, and the next scan makes them obsolete.
-        // The tasks of a fairness key get their rounds in the order of these reads.
         let mut in_flight = InFlight::default();
+        // The session paces the fetches itself, and the next scan makes them obsolete. They end in
+        // order, so that no task enters the backlog before an older one of its key.
         let mut fetches = FuturesOrdered::new();
         let mut clock = self.clock.subscribe();
         let mut disconnected = false;
-        let mut ended = false;
         let mut work = 0;
         // Tasks that were submitted during the scan must be ranked together with the listed ones.
-        self.handle_events(scheduler, (watch, expiries, &mut hidden), None, &mut out);
+        self.handle_events(scheduler, &mut watch, &mut out);
         loop {
             if !disconnected {
                 scheduler.plan(self.strategy, &mut out);
@@ -232,10 +232,13 @@ impl LeaderLoop<'_> {
             for action in out.drain(..) {
                 match action {
                     Action::Emit(event) => self.events.push(event),
-                    Action::Fetch(all) => fetches.extend(all.into_iter().map(|read| {
-                        let bytes = scheduler.backlog.record_size(&read.0);
-                        requests.fetch(read, bytes)
-                    })),
+                    Action::Fetch(all) => {
+                        fetches.extend(all.into_iter().map(|(task, generation)| {
+                            let record = watch.arrivals.take(&task);
+                            let bytes = scheduler.backlog.record_size(&task);
+                            requests.fetch(task, generation, record, bytes)
+                        }))
+                    }
                     action => unsent.push(action),
                 }
             }
@@ -245,7 +248,7 @@ impl LeaderLoop<'_> {
                 scheduler.on_disconnected(self.blind_since());
                 fetches.clear();
                 if in_flight.len() == 0 {
-                    return Ok(ended);
+                    return Ok(());
                 }
             }
             if work >= WORK_PER_YIELD {
@@ -260,9 +263,9 @@ impl LeaderLoop<'_> {
                 biased;
                 _ = states.changed(), if !disconnected => disconnected = true,
                 Some(read) = unsent.read_acl(), if !disconnected => disconnected = read.is_err(),
-                event = watch.next(), if !disconnected => match event {
+                event = watch.events.next_with_data(), if !disconnected => match event {
                     Some(event) => first = Some(event),
-                    None => (disconnected, ended) = (true, true),
+                    None => disconnected = true,
                 },
                 Some(next) = in_flight.next() => replies.push(next),
                 Some(next) = fetches.next() => replies.push(next),
@@ -271,7 +274,7 @@ impl LeaderLoop<'_> {
                 }
                 reading = clock.next(scheduler.needs_clock()) => scheduler.follow_clock(&reading),
                 Some(()) = timer_expired, if !disconnected => {}
-                next = hidden.next(), if !disconnected => finding = Some(next),
+                next = watch.hidden.next(), if !disconnected => finding = Some(next),
             }
             // Take the other replies that have arrived, so that one plan serves them all.
             replies.extend(arrived(&mut in_flight).chain(arrived(&mut fetches)));
@@ -281,8 +284,13 @@ impl LeaderLoop<'_> {
             // The server may have sent watch events before the replies, and they are all queued by
             // now. Apply them before checking the timers. One of them could be a progress report
             // that extends a deadline.
-            self.handle_events(scheduler, (watch, expiries, &mut hidden), first, &mut out);
-            finding.into_iter().for_each(|it| hidden.apply(it, &mut scheduler.backlog));
+            if let Some((event, record)) = first {
+                self.handle_event(scheduler, &mut watch, &event, record, &mut out);
+            }
+            self.handle_events(scheduler, &mut watch, &mut out);
+            if let Some(finding) = finding {
+                watch.hidden.apply(finding, &mut scheduler.backlog);
+            }
             scheduler.tick(&mut out);
             for reply in replies {
                 disconnected |= self.handle_reply(scheduler, reply, &mut out)?;
@@ -298,26 +306,27 @@ impl LeaderLoop<'_> {
         if was_silent { last_contact } else { Instant::now() }
     }
 
-    /// Handles `first`, and then the events that are queued.
+    /// Handles the events that are queued.
     fn handle_events(
         &self,
         scheduler: &mut Scheduler,
-        (watch, expiries, hidden): (&mut Watch, &Expiries, &mut HiddenTasks),
-        mut first: Option<WatchEvent>,
+        watch: &mut QueueWatch<'_>,
         out: &mut Vec<Action>,
     ) {
-        while let Some(event) = first.take().or_else(|| watch.try_next()) {
-            self.handle_event(scheduler, (expiries, hidden), &event, out);
+        while let Some((event, record)) = watch.events.try_next_with_data() {
+            self.handle_event(scheduler, watch, &event, record, out);
         }
     }
 
     fn handle_event(
         &self,
         scheduler: &mut Scheduler,
-        (expiries, hidden): (&Expiries, &mut HiddenTasks),
+        watch: &mut QueueWatch<'_>,
         event: &WatchEvent,
+        record: Option<(Bytes, Stat)>,
         out: &mut Vec<Action>,
     ) {
+        let expiries = watch.expiries;
         if event.kind == EventKind::Created
             && let Some(task) = self.layout.parse_receipts_path(&event.path)
         {
@@ -326,7 +335,10 @@ impl LeaderLoop<'_> {
         let Some(node) = self.layout.parse_path(&event.path) else { return };
         expiries.receipts.on_event(&node, event.kind);
         match &node {
-            QueueNode::Task(_) => hidden.on_event(event),
+            QueueNode::Task(task) => {
+                watch.hidden.on_event(event);
+                watch.arrivals.on_event(task, record);
+            }
             QueueNode::Result(task) => expiries.results.on_event(task, event.kind),
             QueueNode::Dead(task) => {
                 expiries.dead.on_event(task, event.kind);

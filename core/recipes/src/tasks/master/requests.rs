@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use futures::future::{FutureExt, try_join_all};
+use futures::future::{Either, FutureExt, try_join_all};
 use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
 use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::internal::{HeadPage, HeadRange, read_head_page};
@@ -212,14 +212,20 @@ impl<'a> Requests<'a> {
         in_flight.others.push(request);
     }
 
-    /// Starts reading a waiting task of about `bytes`. The future can be dropped at any time.
+    /// Starts reading a waiting task of about `bytes`, unless its `record` is known. The future can
+    /// be dropped at any time.
     pub(crate) fn fetch(
         &self,
-        (task, generation): (TaskId, u64),
+        task: TaskId,
+        generation: u64,
+        record: Option<(Bytes, Stat)>,
         bytes: Option<usize>,
     ) -> impl Future<Output = Reply> {
         let Requests { client, layout, check, max_attempts, .. } = self;
-        let pending = bulk::get_estimated(client, &layout.task(&task), bytes);
+        let pending = match record {
+            Some(record) => Either::Left(std::future::ready(Ok(record))),
+            None => Either::Right(bulk::get_estimated(client, &layout.task(&task), bytes)),
+        };
         async move {
             let read = (&task, generation, pending.await);
             let mut outcome = decode_task(client, layout, Some(check), read).await;

@@ -115,7 +115,12 @@ pub(crate) async fn locate(
             workers = possible_holders(client, layout, task, workers).await?;
         }
         let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
-        let waiting = read_record(client, layout.task(task), is_exact);
+        let waiting = if pass == 0 {
+            // This read needs no stat first, unless the session has other transfers.
+            Either::Left(bulk::get(client, &layout.task(task)).map(none_if_missing))
+        } else {
+            Either::Right(read_record(client, layout.task(task), is_exact))
+        };
         let parents = client.get_children(&layout.assign());
         let later = find_after_waiting(client, layout, task, &workers, is_exact).await;
         if let Some(synced) = synced.take() {

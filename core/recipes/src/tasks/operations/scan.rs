@@ -125,6 +125,12 @@ impl<'a> Scan<'a> {
         self.heads.as_ref().is_none_or(HeadReader::reads_payloads)
     }
 
+    /// Lists the workers ahead of the first page, which then takes one round trip less.
+    pub(crate) async fn list_workers(&mut self) -> Result<(), Error> {
+        let listed = self.retry(|| self.client.get_children(&self.layout.assign())).await;
+        self.set_workers(listed).map(drop)
+    }
+
     /// Returns the next tasks, each with the place where it was last seen, or `None` at the end.
     pub(crate) async fn next_page(&mut self) -> Result<Option<Vec<(TaskId, Place)>>, Error> {
         loop {
@@ -308,7 +314,7 @@ impl<'a> Scan<'a> {
         let layout = self.layout;
         let has_workers = self.places.contains(&Assigned);
         if has_workers && self.workers.is_none() {
-            self.set_workers(client.get_children(&layout.assign()).await)?;
+            self.list_workers().await?;
         }
         let can_return = self.places.contains(&Waiting) && self.places.len() > 1;
         let mut states = client.states();

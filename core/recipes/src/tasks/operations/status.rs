@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use futures::future::{FutureExt, try_join_all};
+use futures::future::{FutureExt, try_join, try_join_all};
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error, Stat};
 use pinfold_system::internal::lock;
@@ -33,6 +33,7 @@ use crate::tasks::operations::controls::read_control;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::operations::marked::followed;
 use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::function_control::FunctionControl;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
 
@@ -166,8 +167,12 @@ impl StateReader {
         }
         let (workforce, restrictions) = match standing {
             Standing::Due { .. } => {
-                let workforce = self.workforce(Some(&task.head)).await?;
-                let read = || self.read_restrictions(task, &workforce);
+                let function = task.head.options.needs.function();
+                let read = || read_control(&self.client, &self.layout, function);
+                let control = retry_on_disconnect(&self.client, read);
+                let (workforce, control) =
+                    try_join(self.workforce(Some(&task.head)), control).await?;
+                let read = || self.read_restrictions(task, control.clone(), &workforce);
                 let restrictions = retry_on_disconnect(&self.client, read).await?;
                 (workforce, restrictions)
             }
@@ -349,10 +354,10 @@ impl StateReader {
     async fn read_restrictions(
         &self,
         task: &FoundTask,
+        control: FunctionControl,
         workforce: &Workforce,
     ) -> Result<Restrictions, Error> {
         let StateReader { client, layout, .. } = self;
-        let control = read_control(client, layout, task.head.options.needs.function()).await?;
         let limits = Restrictions::limits(&task.head, &control);
         let mut restrictions = Restrictions { control, ..Restrictions::default() };
         for (usage, limit) in restrictions.usage.iter_mut().zip(limits) {

@@ -433,7 +433,7 @@ pub(crate) fn check_payload_of_batch(
 /// Returns the path for [`new_task_op`], after creating the queue's znodes if they are missing.
 /// Fails if the queue has run out of task numbers.
 pub(crate) async fn new_task_path(client: &Client, layout: &Layout) -> Result<String, Error> {
-    let checkpoint = open_queue(client, layout, false).await?;
+    let checkpoint = open_queue(client, layout).await?;
     if checkpoint.numbering().is_exhausted(checkpoint.next_number(), LAST_SEQUENCE) {
         Err(numbers_exhausted(layout))
     } else {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::{Closed, Protocol};
 use pinfold_client::{Client, Error, MultiOp, SessionState};
@@ -68,8 +68,10 @@ async fn try_register(
     let pause_marker = layout.paused_worker(id);
     let marker = retry_on_disconnect(client, || async {
         layout.prepare(client).await?;
-        layout.prepare_assignments(client, id).await?;
-        client.exists(&pause_marker).await
+        // The read follows the write, so it sees a pause that was set through another server.
+        let marker = async { client.exists(&pause_marker).await };
+        let (prepared, marker) = join(layout.prepare_assignments(client, id), marker).await;
+        prepared.and(marker)
     });
     let capacity = if marker.await?.is_some() { 0 } else { head.capacity };
     let head = WorkerHead { capacity, ..head.clone() };

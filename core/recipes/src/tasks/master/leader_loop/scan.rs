@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::try_join3;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::internal::HeadPage;
 use pinfold_client::{Error, Stat, Watch};
@@ -36,6 +37,20 @@ impl LeaderLoop<'_> {
     /// is never older than the state that the scan found.
     pub(super) async fn scan_queue(&self, watch: &mut Watch) -> Result<Scan, Error> {
         while watch.try_next().is_some() {}
+        let controls = read_controls(self.client, self.layout);
+        let (mut scan, controls, windows) =
+            try_join3(self.scan_tasks_and_workers(), controls, self.read_windows()).await?;
+        if !is_planted(self.client, Failpoint::ForgetFunctionControls) {
+            scan.controls = controls;
+        }
+        if !is_planted(self.client, Failpoint::ForgetRecentStarts) {
+            scan.windows = windows;
+        }
+        self.mark_started(&mut scan.assignments, &scan.controls).await?;
+        Ok(scan)
+    }
+
+    async fn scan_tasks_and_workers(&self) -> Result<Scan, Error> {
         let workers = self.client.get_children(&self.layout.workers());
         let parents = self.client.get_children(&self.layout.assign());
         let paused = self.client.exists(&self.layout.paused());
@@ -54,13 +69,6 @@ impl LeaderLoop<'_> {
         scan.is_paused = paused.await?.is_some();
         scan.parents.clone_from(&parents);
         scan.assignments = self.read_assignments(parents).await?;
-        if !is_planted(self.client, Failpoint::ForgetFunctionControls) {
-            scan.controls = read_controls(self.client, self.layout).await?;
-        }
-        self.mark_started(&mut scan.assignments, &scan.controls).await?;
-        if !is_planted(self.client, Failpoint::ForgetRecentStarts) {
-            scan.windows = self.read_windows().await?;
-        }
         Ok(scan)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
+use futures::future::try_join;
 use pinfold_client::Error;
 
 use super::{MAX_IN_FLIGHT, StateReader};
@@ -38,9 +39,12 @@ impl StateReader {
     pub(crate) async fn count_unfinished(&self, max_bytes: usize) -> Result<StateCounts, Error> {
         let states = STATES.iter().map(|(state, _)| (*state, 0)).collect();
         let mut counts = StateCounts { states, is_estimate: false, due_since_ms: None };
-        self.count(TaskState::Waiting, max_bytes, &mut counts).await?;
         let mut scan =
             Scan::new(&self.client, &self.layout, &[TaskState::Assigned]).without_payloads();
+        try_join(self.count(TaskState::Waiting, max_bytes, &mut counts), scan.list_workers())
+            .await?;
+
+        // The assignments come second, so that a task that is assigned meanwhile is not missed.
         while let Some(page) = scan.next_page().await? {
             for batch in page.chunks(window(&self.client, MAX_IN_FLIGHT)) {
                 for (_, standing) in self.classify(scan.read_tasks(batch).await?).await? {

@@ -4,6 +4,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::join;
 use pinfold_client::{Client, Error, ErrorKind, SessionState, Watch};
 use pinfold_system::internal::lock;
 use tokio::task::JoinSet;
@@ -122,7 +123,9 @@ impl Sequencer {
         if let Some(checkpoint) = latest.filter(|_| !is_refuted && !turn.may_be_replaced(client)) {
             return Ok((turn, checkpoint));
         }
-        let opened = open_watched(client, layout, is_refuted).await;
+        // If the lookup of the quota fails, the admission repeats it.
+        let quota = turn.admission.find_quota(client, layout);
+        let (opened, _) = Box::pin(join(open_watched(client, layout, is_refuted), quota)).await;
         let (checkpoint, watch) = opened.inspect_err(|error| turn.record_error(error))?;
         turn.watch = watch;
         self.store(client, layout, checkpoint);
@@ -173,42 +176,49 @@ impl KnownState {
     }
 }
 
-/// Reads a checkpoint, after creating the queue's znodes if the queue is new or `is_incomplete`.
-/// Returns once tasks may be sent with the checkpoint's numbering.
-pub(super) async fn open_queue(
-    client: &Client,
-    layout: &Layout,
-    is_incomplete: bool,
-) -> Result<Checkpoint, Error> {
+/// Reads a checkpoint, after creating the queue's znodes if the queue is new. Returns once tasks may
+/// be sent with the checkpoint's numbering.
+pub(super) async fn open_queue(client: &Client, layout: &Layout) -> Result<Checkpoint, Error> {
     let mut checkpoint = Checkpoint::read(client, layout).await?;
-    if checkpoint.is_queue_missing || is_incomplete {
+    if checkpoint.is_queue_missing {
         layout.prepare(client).await?;
         checkpoint = Checkpoint::read(client, layout).await?;
     }
-    let delay = checkpoint.numbering().delay(now(client));
-    if !delay.is_zero() {
-        sleep(delay).await;
-    }
+    wait_for_numbering(client, &checkpoint).await;
     Ok(checkpoint)
 }
 
-/// Opens the queue like [`open_queue`], and also returns a watch on its `tasks` znode.
+/// Opens the queue like [`open_queue`], and also returns a watch on its `tasks` znode. If the queue
+/// `is_incomplete`, its missing znodes are created first.
 async fn open_watched(
     client: &Client,
     layout: &Layout,
     mut is_incomplete: bool,
 ) -> Result<(Checkpoint, Option<Watch>), Error> {
     loop {
-        let watched = client.exists_watch(&layout.tasks());
-        let checkpoint = open_queue(client, layout, std::mem::take(&mut is_incomplete)).await?;
-        match watched.await {
-            // The creation of the znode has used up the watch.
-            Ok((None, _)) if !checkpoint.is_queue_missing => {}
-            Ok((_, watch)) => return Ok((checkpoint, Some(watch))),
-            Err(error) if classify(&error) == ErrorClass::Rejected => {
-                return Ok((checkpoint, None));
-            }
-            Err(error) => return Err(error),
+        if is_incomplete {
+            layout.prepare(client).await?;
         }
+        // The watch comes first, so that it reports any replacement after the checkpoint.
+        let watched = client.exists_watch(&layout.tasks());
+        let checkpoint = Checkpoint::read(client, layout).await?;
+        let watch = match watched.await {
+            Ok((Some(_), watch)) if !checkpoint.is_queue_missing => Some(watch),
+            Ok(_) => {
+                is_incomplete = true;
+                continue;
+            }
+            Err(error) if classify(&error) == ErrorClass::Rejected => None,
+            Err(error) => return Err(error),
+        };
+        wait_for_numbering(client, &checkpoint).await;
+        return Ok((checkpoint, watch));
+    }
+}
+
+async fn wait_for_numbering(client: &Client, checkpoint: &Checkpoint) {
+    let delay = checkpoint.numbering().delay(now(client));
+    if !delay.is_zero() {
+        sleep(delay).await;
     }
 }

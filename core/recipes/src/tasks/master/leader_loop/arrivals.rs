@@ -1,0 +1,30 @@
+//! Keeps the records that have arrived with watch events, until the scheduler asks to read them.
+//!
+//! Such a record takes the place of a read's reply, so it overtakes no earlier read.
+
+use bytes::Bytes;
+use pinfold_client::Stat;
+use rustc_hash::FxHashMap;
+
+use crate::tasks::record::TaskId;
+
+/// The number of records above which further tasks are read in the ordinary way.
+const MAX_RECORDS: usize = 1_024;
+
+/// The current records of the new tasks that the scheduler has not read yet.
+#[derive(Default)]
+pub(super) struct Arrivals(FxHashMap<TaskId, (Bytes, Stat)>);
+
+impl Arrivals {
+    /// Applies an event of a waiting task. Any event outdates the task's earlier record.
+    pub(super) fn on_event(&mut self, task: &TaskId, record: Option<(Bytes, Stat)>) {
+        self.0.remove(task);
+        if let Some(record) = record.filter(|_| self.0.len() < MAX_RECORDS) {
+            self.0.insert(task.clone(), record);
+        }
+    }
+
+    pub(super) fn take(&mut self, task: &TaskId) -> Option<(Bytes, Stat)> {
+        self.0.remove(task)
+    }
+}
