@@ -217,8 +217,9 @@ fn multi_lines(
     ops: &[Op],
     done: Option<&[OpOutcome]>,
 ) -> Vec<AuditLine> {
-    let each = ops.iter().enumerate();
-    each.filter_map(|(at, op)| write_line(fields(), op, done.and_then(|done| done.get(at))))
+    let numbered = ops.iter().enumerate();
+    numbered
+        .filter_map(|(at, op)| write_line(fields(), op, done.and_then(|done| done.get(at))))
         .collect()
 }
 

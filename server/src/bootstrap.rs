@@ -77,7 +77,9 @@ impl Bootstrap {
         mut environment: Environment,
     ) -> Result<Bootstrap, ServerError> {
         config.origins.warn();
-        config.ensemble.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+        for warning in config.ensemble.warnings() {
+            tracing::warn!("{warning}");
+        }
         if !config.storage.purges_snapshots {
             tracing::warn!("autopurge.purgeInterval=0: old snapshots will never be deleted");
         }

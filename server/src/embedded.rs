@@ -317,7 +317,9 @@ impl Server {
         let run = move || {
             runtimes.clients.block_on(async {
                 let _ = stopped.wait_for(|stopped| *stopped).await;
-                accepting.iter().for_each(tokio::task::JoinHandle::abort);
+                for task in &accepting {
+                    task.abort();
+                }
             });
             drop(runtimes);
         };

@@ -140,8 +140,13 @@ pub(crate) struct Controls {
 impl Default for Environment {
     fn default() -> Environment {
         let fs = Arc::new(OsFileSystem);
-        let log = LogOptions::default();
-        Environment { world: None, fs, log, controls: Arc::default(), peer_runtime: None }
+        Environment {
+            world: None,
+            fs,
+            log: LogOptions::default(),
+            controls: Arc::default(),
+            peer_runtime: None,
+        }
     }
 }
 

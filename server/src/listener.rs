@@ -172,8 +172,10 @@ where
     R: AsyncRead + Unpin,
     W: Writer + 'static,
 {
-    let controls = shared.environment.controls.clone();
-    connection.open_output(Sink { socket: Box::new(output), controls });
+    connection.open_output(Sink {
+        socket: Box::new(output),
+        controls: shared.environment.controls.clone(),
+    });
     let writing = output::run(shared, connection);
     let reading = Input::new(shared, connection, input).run();
     tokio::pin!(writing, reading);

@@ -116,8 +116,8 @@ impl DiskLog {
         let mut environment = Environment::default();
         environment.log = options;
         let cluster = dir.cluster();
-        let initial_members = initial_members.clone();
-        let cluster_info = ClusterInfo { cluster, initial_members, joined_late: false };
+        let cluster_info =
+            ClusterInfo { cluster, initial_members: initial_members.clone(), joined_late: false };
         DiskLog::open_in(dir, &cluster_info, &environment, Arc::default(), usize::MAX, |reader| {
             reader
         })

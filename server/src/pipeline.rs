@@ -194,7 +194,9 @@ impl Pipeline {
     pub(crate) fn finish(mut self) {
         // Flush all connections on this thread. The runtime may shut down before its background
         // flush tasks get to run.
-        self.shared.connections.all().iter().for_each(|connection| connection.flush());
+        for connection in self.shared.connections.all() {
+            connection.flush();
+        }
         // It is not fatal if we cannot save the commit index. The index only helps the next startup
         // to distinguish a truncated log from a corrupt log.
         if let Err(error) = self.consensus.close() {
@@ -229,9 +231,9 @@ impl Pipeline {
     fn handle_message(&mut self, message: Message) -> Result<(), ServerError> {
         match message {
             Message::Submit(submissions) => {
-                submissions
-                    .into_iter()
-                    .for_each(|(submission, ordered)| self.submit(submission, ordered));
+                for (submission, ordered) in submissions {
+                    self.submit(submission, ordered);
+                }
             }
             Message::Open(handshake) => self.open(handshake)?,
             Message::ConnectionClosed(connection) => {
@@ -260,7 +262,9 @@ impl Pipeline {
             Message::Expire(id, reply_tx) => self.expire_now(id, reply_tx),
             Message::TakeSnapshot => self.take_snapshot_now(),
             // In read-only mode, a restore can arrive before the ensemble has formed.
-            Message::Restore(_, reply_tx) if self.formation.is_waiting() => _ = reply_tx.send(None),
+            Message::Restore(_, reply_tx) if self.formation.is_waiting() => {
+                let _ = reply_tx.send(None);
+            }
             Message::Restore(image, reply_tx) => {
                 let entry = Entry::internal(self.time_ms(), 0, Body::Restore(image));
                 self.propose(entry, Owner::Restore(reply_tx));
@@ -342,7 +346,9 @@ impl Pipeline {
         if let Some(meta) = progress.snapshot {
             self.install_snapshot(meta)?;
         }
-        progress.read_states.into_iter().for_each(|state| self.confirm_read_index(state));
+        for state in progress.read_states {
+            self.confirm_read_index(state);
+        }
         self.log.extend(progress.committed);
         self.apply_committed()
     }
@@ -433,8 +439,10 @@ mod tests {
             let admitted = shared.connections.admit(peer, Vec::new(), &Limits::default(), 1);
             let connection = admitted.unwrap();
             let (server_end, client_end) = duplex(64);
-            let controls = shared.environment.controls.clone();
-            connection.open_output(Sink { socket: Box::new(server_end), controls });
+            connection.open_output(Sink {
+                socket: Box::new(server_end),
+                controls: shared.environment.controls.clone(),
+            });
             connection.append(|out| out.extend_from_slice(b"done"));
             clients.push((connection, client_end));
         }

@@ -27,8 +27,7 @@ pub enum Taken {
 pub fn request(frame: &Bytes, ttl_enabled: bool) -> Option<Taken> {
     static SCHEMES: OnceLock<Option<Schemes>> = OnceLock::new();
     let schemes = SCHEMES.get_or_init(|| Some(Security::load(&Config::default()).ok()?.schemes));
-    let reconfig_enabled = true;
-    let decoder = Decoder { ttl_enabled, reconfig_enabled, schemes: (*schemes)? };
+    let decoder = Decoder { ttl_enabled, reconfig_enabled: true, schemes: (*schemes)? };
     let request = decoder.decode(frame)?;
     Some(match request.body {
         RequestBody::Write(body, _) => Taken::Write(body),

@@ -212,7 +212,9 @@ impl Statistics {
             &self.handshakes_failed,
             &self.handshakes_exceeded,
         ];
-        counters.into_iter().for_each(Counter::reset);
+        for counter in counters {
+            counter.reset();
+        }
         let quantiles = [
             &self.reads,
             &self.writes,
@@ -226,7 +228,9 @@ impl Statistics {
             &self.changed_watchers,
             &self.children_watchers,
         ];
-        quantiles.into_iter().for_each(Quantiles::reset);
+        for distribution in quantiles {
+            distribution.reset();
+        }
         self.latency.reset();
         self.proposals.reset();
         self.quota_rejections.reset();

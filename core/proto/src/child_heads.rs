@@ -46,9 +46,12 @@ impl HeadRange {
 
     /// Returns the range from `first` to `last`.
     pub fn new(first: &str, last: &str, whole_bytes: u16) -> HeadRange {
-        let first = first.to_owned();
-        let last = last.to_owned();
-        HeadRange { tag: HeadRange::TAG, first, last, whole_bytes: whole_bytes.into() }
+        HeadRange {
+            tag: HeadRange::TAG,
+            first: first.to_owned(),
+            last: last.to_owned(),
+            whole_bytes: whole_bytes.into(),
+        }
     }
 
     /// Decodes the bytes after a request for children. Returns `None` if they have no such range.

@@ -36,7 +36,9 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     if is_plain(path.as_bytes()) {
         return Ok(());
     }
-    if let Some((offset, character)) = path.char_indices().find(|(_, it)| is_forbidden(*it)) {
+    if let Some((offset, character)) =
+        path.char_indices().find(|(_, character)| is_forbidden(*character))
+    {
         let code = character as u32;
         return invalid(path, format!("U+{code:04X} at byte {offset} is not allowed"));
     }

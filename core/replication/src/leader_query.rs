@@ -84,7 +84,8 @@ mod tests {
         assert_eq!(query.answer(&request), None);
         let mut response = message::decode(&request).unwrap();
         response.set_msg_type(MessageType::MsgReadIndexResp);
-        (response.from, response.to, response.term) = (response.to, response.from, 5);
+        std::mem::swap(&mut response.from, &mut response.to);
+        response.term = 5;
         let response = message::encode(&response).unwrap();
         assert_eq!(query.answer(&response), Some(ConfirmedLeader { id: 0, term: 5 }));
         assert_eq!(LeaderQuery { nonce: 78, ..query }.answer(&response), None);

@@ -43,9 +43,14 @@ pub(crate) struct Tail<L> {
 
 impl<L: LogStore> Tail<L> {
     pub(crate) fn new(store: L, start: Start) -> Self {
-        let read_error = Mutex::new(None);
-        let needs_snapshot = AtomicBool::new(false);
-        Self { store, start, entries: VecDeque::new(), bytes: 0, read_error, needs_snapshot }
+        Self {
+            store,
+            start,
+            entries: VecDeque::new(),
+            bytes: 0,
+            read_error: Mutex::new(None),
+            needs_snapshot: AtomicBool::new(false),
+        }
     }
 
     /// Returns `true` if a peer needed a snapshot that did not exist, and clears the flag.

@@ -87,7 +87,7 @@ impl AclPool {
     pub(crate) fn lists_in_use(&self) -> impl Iterator<Item = &Arc<AclList>> {
         self.lists.iter().filter(|list| {
             let caches = [&self.last, &self.last_unchanged].into_iter().flatten();
-            Arc::strong_count(list) > 1 + caches.filter(|it| Arc::ptr_eq(it, list)).count()
+            Arc::strong_count(list) > 1 + caches.filter(|cached| Arc::ptr_eq(cached, list)).count()
         })
     }
 

@@ -135,7 +135,9 @@ impl Children {
         match paths.first() {
             Some(first) if at == 0 => chunk.first = first.clone(),
             Some(_) => {}
-            None => drop(self.chunks.remove(index)),
+            None => {
+                self.chunks.remove(index);
+            }
         }
         self.len -= 1;
         true

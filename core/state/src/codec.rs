@@ -132,7 +132,9 @@ pub(crate) fn put_id(out: &mut BytesMut, id: &Id) {
 
 pub(crate) fn put_ids(out: &mut BytesMut, ids: &[Id]) {
     out.put_u32_le(ids.len() as u32);
-    ids.iter().for_each(|id| put_id(out, id));
+    for id in ids {
+        put_id(out, id);
+    }
 }
 
 pub(crate) fn put_acl(out: &mut BytesMut, acl: &[Acl]) {

@@ -178,10 +178,9 @@ pub enum Op {
 impl Entry {
     /// Creates an internal entry, which has no origin, attachment or caller identities.
     pub fn internal(time_ms: i64, session_id: i64, body: Body) -> Entry {
-        let origin = Origin::default();
         Entry {
             time_ms,
-            origin,
+            origin: Origin::default(),
             session_id,
             attachment: None,
             enforce_quota: false,
@@ -250,7 +249,9 @@ impl Entry {
             Body::Multi(ops) => {
                 out.put_u8(4);
                 out.put_u32_le(ops.len() as u32);
-                ops.iter().for_each(|op| op.encode(&mut out));
+                for op in ops {
+                    op.encode(&mut out);
+                }
             }
             Body::Attach { password, timeout_ms } => {
                 out.put_u8(5);
@@ -535,7 +536,7 @@ mod tests {
             let auth = Arc::new(vec![Id { scheme: "ip".into(), id: "::1".into() }]);
             let origin = Origin { server: u64::MAX, sequence: 9 };
             let enforce_quota = single;
-            let (session_id, cxid) = (5, -7);
+            let session_id = 5;let cxid = -7;
             let entry =
                 Entry { time_ms, origin, session_id, attachment, enforce_quota, cxid, auth, body };
             let bytes = entry.encode();

@@ -215,9 +215,8 @@ impl StateMachine {
                 }
             }
             Body::CreateSession { password, timeout_ms } => {
-                let password = *password;
-                let timeout_ms = *timeout_ms;
-                let session = Session { password, timeout_ms, attachment: 0 };
+                let session =
+                    Session { password: *password, timeout_ms: *timeout_ms, attachment: 0 };
                 if self.sessions.open(entry.session_id, session) {
                     Outcome::SessionOpened
                 } else {
@@ -305,8 +304,6 @@ pub(crate) struct Write<'a> {
 
 impl Write<'_> {
     pub(crate) fn event(&mut self, kind: TreeEventKind, path: &ArcStr, acl: &Arc<AclList>) {
-        let path = path.clone();
-        let acl = acl.clone();
-        self.events.push(TreeEvent { kind, path, zxid: self.zxid, acl });
+        self.events.push(TreeEvent { kind, path: path.clone(), zxid: self.zxid, acl: acl.clone() });
     }
 }

@@ -186,8 +186,7 @@ impl StateMachine {
             if added == 0 || limit <= -1 || would_be <= limit {
                 continue;
             }
-            let path = owner.clone();
-            write.exceeded.push(Exceeded { path, what, would_be, limit, is_hard });
+            write.exceeded.push(Exceeded { path: owner.clone(), what, would_be, limit, is_hard });
             if is_hard {
                 return Err(ErrorCode::QuotaExceeded);
             }

@@ -114,7 +114,7 @@ impl StateMachine {
                 break;
             }
             let child = self.readable(child, Perms::READ, ids).ok();
-            let head = child.map(|it| range.head_of(it.data.as_deref().unwrap_or_default()));
+            let head = child.map(|node| range.head_of(node.data.as_deref().unwrap_or_default()));
             bytes += OVERHEAD + name.len() + head.map_or(0, <[u8]>::len);
             if bytes > HEAD_PAGE_BYTES && !page.is_empty() {
                 return Ok((page, true));
@@ -200,7 +200,10 @@ impl StateMachine {
     /// `None` if no ACL has an entry for it.
     pub fn permissions_by_name(&self, id: &Id) -> Option<i32> {
         let entries = self.acls.lists_in_use().flat_map(|list| list.iter());
-        entries.filter(|entry| entry.id == *id).map(|entry| entry.perms).reduce(|all, it| all | it)
+        entries
+            .filter(|entry| entry.id == *id)
+            .map(|entry| entry.perms)
+            .reduce(|all, perms| all | perms)
     }
 
     /// Returns the number of znodes, including the root.

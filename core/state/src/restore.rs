@@ -138,7 +138,9 @@ pub fn prepare_restore(image: &[u8], live: &Snapshot, wall_ms: i64) -> Result<Ve
         let is_released = |path: &&ArcStr| {
             misled.contains(&owner) || live.node(path).is_none_or(|node| node.owner != owner)
         };
-        paths.iter().filter(is_released).for_each(|path| state.remove(&mut write, path));
+        for path in paths.iter().filter(is_released) {
+            state.remove(&mut write, path);
+        }
     }
     let skipped = state.skip_sequences_of(live, wall_ms);
     let mut prepared = Vec::with_capacity(image.len());

@@ -90,9 +90,11 @@ impl FromIterator<(ArcStr, Arc<Node>)> for Shards {
         hashed.sort_unstable_by_key(|(hash, _)| map.shard_of(*hash));
         while let Some(index) = hashed.last().map(|(hash, _)| map.shard_of(*hash)) {
             let count =
-                hashed.iter().rev().take_while(|(it, _)| map.shard_of(*it) == index).count();
+                hashed.iter().rev().take_while(|(hash, _)| map.shard_of(*hash) == index).count();
             let mut shard = Shard::with_capacity(count);
-            hashed.drain(hashed.len() - count..).for_each(|(hash, slot)| shard.push(hash, slot));
+            for (hash, slot) in hashed.drain(hashed.len() - count..) {
+                shard.push(hash, slot);
+            }
             map.shards[index] = Arc::new(shard);
         }
         map
@@ -121,12 +123,12 @@ impl Shards {
         }
         let hashes: Vec<u32> = paths.iter().map(|path| self.hash(path)).collect();
         let shards: Vec<&Shard> =
-            hashes.iter().map(|it| &*self.shards[self.shard_of(*it)]).collect();
+            hashes.iter().map(|hash| &*self.shards[self.shard_of(*hash)]).collect();
         for shard in &shards {
             black_box((shard.hashes.first().copied(), shard.hashes.last().copied()));
         }
         let position =
-            |(shard, hash): (&&Shard, &u32)| shard.hashes.iter().position(|it| it == hash);
+            |(shard, hash): (&&Shard, &u32)| shard.hashes.iter().position(|stored| stored == hash);
         let positions: Vec<_> = shards.iter().zip(&hashes).map(position).collect();
         for (shard, position) in shards.iter().zip(positions) {
             black_box(position.map(|at| Arc::as_ptr(&shard.slots[at].node)));

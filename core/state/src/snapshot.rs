@@ -218,9 +218,11 @@ impl Iterator for Walk {
             let level = self.stack.last_mut()?;
             if let Some((path, node)) = level.loaded.next() {
                 if node.children.is_some() {
-                    let children = node.children.clone();
-                    let loaded = IntoIter::default();
-                    self.stack.push(Level { children, next_chunk: 0, loaded });
+                    self.stack.push(Level {
+                        children: node.children.clone(),
+                        next_chunk: 0,
+                        loaded: IntoIter::default(),
+                    });
                 }
                 return Some((path, node));
             }
@@ -229,7 +231,9 @@ impl Iterator for Walk {
                     level.loaded = self.tree.get_all(paths).into_iter();
                     level.next_chunk += 1;
                 }
-                None => drop(self.stack.pop()),
+                None => {
+                    self.stack.pop();
+                }
             }
         }
     }

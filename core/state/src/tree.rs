@@ -240,7 +240,9 @@ impl Tree {
     pub(crate) fn roll_back(&mut self) {
         for undo in self.undo.take().unwrap_or_default().into_iter().rev() {
             match undo {
-                Undo::Put(path) => drop(self.take(&path)),
+                Undo::Put(path) => {
+                    self.take(&path);
+                }
                 Undo::Take(path, node) => self.put(path, node),
                 Undo::Update(path, before, link) => {
                     let link = link.inverse();

@@ -278,11 +278,15 @@ fn owner_of(session_id: i64, params: &CreateParams<'_>) -> Result<(Owner, bool),
         (
             CreateKind::Ttl { ttl_ms, enabled },
             CreateMode::PersistentTtl | CreateMode::PersistentSequentialTtl,
-        ) => match enabled {
-            false => Err(ErrorCode::Unimplemented),
-            true if !(1..=TTL_MAX_MS).contains(&ttl_ms) => Err(ErrorCode::BadArguments),
-            true => Ok((Owner::Ttl(ttl_ms), mode == CreateMode::PersistentSequentialTtl)),
-        },
+        ) => {
+            if !enabled {
+                return Err(ErrorCode::Unimplemented);
+            }
+            if !(1..=TTL_MAX_MS).contains(&ttl_ms) {
+                return Err(ErrorCode::BadArguments);
+            }
+            Ok((Owner::Ttl(ttl_ms), mode == CreateMode::PersistentSequentialTtl))
+        }
         // The opcode contradicts the create flags. ZooKeeper silently uses the opcode and ignores
         // the flags, but Pinfold rejects the request.
         _ => Err(ErrorCode::BadArguments),

@@ -367,11 +367,14 @@ fn shares_history(
         let records = side.records_up_to(index, COMPARED_RECORDS).into_iter();
         records.map(|stored| stored.record).collect::<Vec<_>>()
     });
-    let differs = |record: &Record| ours.iter().any(|it| it.index == record.index && it != record);
+    let differs =
+        |record: &Record| ours.iter().any(|own| own.index == record.index && own != record);
     if theirs.iter().any(differs) {
         return Some(false);
     }
-    let term = |records: &[Record]| records.last().filter(|it| it.index == index).map(|it| it.term);
+    let term = |records: &[Record]| {
+        records.last().filter(|last| last.index == index).map(|last| last.term)
+    };
     let bounds = [latest.first, latest.last].into_iter().find(|id| id.index == index);
     let our_term = bounds.map(|id| id.term).or(term(&ours))?;
     Some(tip.term(index).or(term(&theirs))? == our_term)

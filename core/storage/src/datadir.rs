@@ -423,10 +423,12 @@ fn reject_foreign_files(fs: &dyn FileSystem, path: &Path, names: &[String]) -> R
 /// Returns an error if `log_dir` already contains a log. A new data directory must not reuse an
 /// existing log.
 fn reject_existing_log(fs: &dyn FileSystem, path: &Path, log_dir: &Path) -> Result<()> {
-    let owner = match has_zookeeper_data(fs, log_dir) {
-        true => "Apache ZooKeeper",
-        false if log_location::has_log(fs, log_dir) => "another data directory",
-        false => return Ok(()),
+    let owner = if has_zookeeper_data(fs, log_dir) {
+        "Apache ZooKeeper"
+    } else if log_location::has_log(fs, log_dir) {
+        "another data directory"
+    } else {
+        return Ok(());
     };
     let dir = log_dir.display();
     let reason = format!(

@@ -139,8 +139,7 @@ struct OsFile {
 impl OsFile {
     fn new(file: fs::File) -> OsFile {
         let is_dirty = AtomicBool::new(true);
-        let syncer = Mutex::new(None);
-        OsFile { file: Arc::new(file), is_dirty, syncer }
+        OsFile { file: Arc::new(file), is_dirty, syncer: Mutex::new(None) }
     }
 }
 
@@ -289,7 +288,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let [linked, copy, plain] = ["linked", "copy", "plain"].map(|name| dir.path().join(name));
         let files = [&linked, &plain].map(|path| fs::File::create(path).unwrap());
-        files.iter().for_each(|file| file.set_len(4 * RECLAIM_STEP_BYTES).unwrap());
+        for file in &files {
+            file.set_len(4 * RECLAIM_STEP_BYTES).unwrap();
+        }
         fs::hard_link(&linked, &copy).unwrap();
         OsFileSystem.remove(&linked).unwrap();
         // Once the second file has shrunk, the first one has had time to shrink too.

@@ -195,9 +195,11 @@ impl Inspection {
     /// A checksum covers the record's segment and offset, so stale bytes cannot pass as a record.
     fn salvage(&self, number: u64, is_last: bool, index: u64) -> Result<Option<SegmentContents>> {
         let (mut segment, bytes) = self.read_segment(number)?;
-        let found = record::candidates(&bytes, HEADER as usize, index - 1..=index).find_map(|it| {
-            record::decode(&bytes, it.at, 0, segment.salt()).map(|_| (it.index, it.at as u32))
-        });
+        let found =
+            record::candidates(&bytes, HEADER as usize, index - 1..=index).find_map(|candidate| {
+                record::decode(&bytes, candidate.at, 0, segment.salt())
+                    .map(|_| (candidate.index, candidate.at as u32))
+            });
         let Some(found) = found else { return Ok(None) };
         (segment.first, segment.end) = found;
         contents(segment, &bytes, is_last).map(Some)
@@ -260,18 +262,17 @@ impl Inspection {
 fn contents(mut segment: Segment, bytes: &Bytes, is_last: bool) -> Result<SegmentContents> {
     recovery::scan(&mut segment, bytes, &mut Vec::new());
     let is_clean = bytes[segment.end as usize..].iter().all(|byte| *byte == 0);
-    let rest = match is_last {
-        _ if is_clean => Rest::Nothing,
-        false => Rest::Damaged(recovery::corruption_error(
-            &segment,
-            recovery::UNREADABLE_IN_CLOSED_SEGMENT,
-        )),
-        true => match recovery::check_torn_tail(&segment, bytes) {
+    let rest = if is_clean {
+        Rest::Nothing
+    } else if !is_last {
+        Rest::Damaged(recovery::corruption_error(&segment, recovery::UNREADABLE_IN_CLOSED_SEGMENT))
+    } else {
+        match recovery::check_torn_tail(&segment, bytes) {
             Ok(()) if segment.has_clean_end(bytes) => Rest::Nothing,
             Ok(()) => Rest::Torn,
             Err(_) if was_appended_concurrently(&segment)? => Rest::Nothing,
             Err(error) => Rest::Damaged(error),
-        },
+        }
     };
     let records = segment.records(bytes);
     let Segment { path, number, first, end, .. } = segment;

@@ -96,8 +96,7 @@ impl SyncMark {
     pub(crate) fn open(fs: Arc<dyn FileSystem>, dir: &Path, value: Marked) -> Result<SyncMark> {
         let file = Mutex::new(open_or_create(&*fs, dir)?);
         let current = Mutex::new(value);
-        let durable = Mutex::new(None);
-        let mark = SyncMark { fs, dir: dir.to_owned(), current, durable, file };
+        let mark = SyncMark { fs, dir: dir.to_owned(), current, durable: Mutex::new(None), file };
         mark.flush()?;
         Ok(mark)
     }
@@ -144,7 +143,9 @@ impl SyncMark {
             return Ok(());
         }
         *durable = None;
-        let (file, path, slot) = (lock(&self.file), self.dir.join(MARK_FILE), value.encode());
+        let file = lock(&self.file);
+        let path = self.dir.join(MARK_FILE);
+        let slot = value.encode();
         for offset in SLOT_OFFSETS {
             file.write_at(&slot, offset).context("write", &path)?;
         }

@@ -89,9 +89,7 @@ impl Segment {
         file.sync().context("sync", &temporary)?;
         fs.rename(&temporary, &path).context("rename", &temporary)?;
         fs.sync_dir(dir).context("sync", dir)?;
-        let offsets = Vec::new();
-        let end = HEADER;
-        Ok(Self { number, first, path, file, offsets, end, allocated, cluster })
+        Ok(Self { number, first, path, file, offsets: Vec::new(), end: HEADER, allocated, cluster })
     }
 
     /// Removes the segment from the log by durably renaming its file, and returns the file for
@@ -169,10 +167,19 @@ impl Segment {
         let mut bytes = vec![0; length];
         file.read_at(&mut bytes, 0).context("read", &path)?;
         let bytes = Bytes::from(bytes);
-        let first = 1;
-        let offsets = Vec::new();
-        let end = HEADER;
-        Ok((Self { number, first, path, file, offsets, end, allocated, cluster }, bytes))
+        Ok((
+            Self {
+                number,
+                first: 1,
+                path,
+                file,
+                offsets: Vec::new(),
+                end: HEADER,
+                allocated,
+                cluster,
+            },
+            bytes,
+        ))
     }
 
     pub(crate) fn salt(&self) -> Salt {

@@ -155,8 +155,7 @@ impl SnapshotStore {
     pub fn create(&self, id: SnapshotId, note: &[u8]) -> Result<SnapshotWriter> {
         if note.len() > MAX_NOTE {
             let size = note.len();
-            let limit = MAX_NOTE;
-            return Err(Error::TooLarge { what: "a snapshot note", size, limit });
+            return Err(Error::TooLarge { what: "a snapshot note", size, limit: MAX_NOTE });
         }
         let number = self.next_writer_id.fetch_add(1, Ordering::Relaxed);
         let temporary = self.dir.join(id.name()).with_extension(format!("{number}.tmp"));
@@ -164,23 +163,18 @@ impl SnapshotStore {
         let mut buffer = BytesMut::with_capacity(FLUSH_THRESHOLD);
         buffer.put_slice(&header(MAGIC_UNCOMPRESSED, self.cluster, id, note));
         buffer.put_slice(note);
-        let store = self.clone();
-        let written = 0;
-        let blocks = 0;
-        let bytes = 0;
-        let is_finished = false;
         Ok(SnapshotWriter {
-            store,
+            store: self.clone(),
             id,
             temporary,
             file,
             buffer,
             compressor: Compressor::new(),
             compressed_header: Some(header(MAGIC, self.cluster, id, note)),
-            written,
-            blocks,
-            bytes,
-            is_finished,
+            written: 0,
+            blocks: 0,
+            bytes: 0,
+            is_finished: false,
         })
     }
 
@@ -450,11 +444,18 @@ impl SnapshotReader {
         }
         let at = (HEADER + length) as u64;
         let note = note.into();
-        let path = path.to_owned();
-        let blocks = 0;
-        let bytes = 0;
-        let ended = false;
-        Ok(Self { id, cluster, note, path, file, size, at, blocks, bytes, ended })
+        Ok(Self {
+            id,
+            cluster,
+            note,
+            path: path.to_owned(),
+            file,
+            size,
+            at,
+            blocks: 0,
+            bytes: 0,
+            ended: false,
+        })
     }
 
     /// Returns the ID of the cluster that the snapshot belongs to.

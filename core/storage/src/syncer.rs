@@ -37,7 +37,9 @@ impl Syncer {
         let work = move || {
             while request_rx.recv().is_ok() && result_tx.send(sync(&file)).is_ok() {
                 let waker = lock(&waiting).take();
-                waker.into_iter().for_each(Waker::wake);
+                if let Some(waker) = waker {
+                    waker.wake();
+                }
             }
         };
         thread::Builder::new().name("pinfold-sync".to_owned()).spawn(work)?;

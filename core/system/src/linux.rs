@@ -53,7 +53,7 @@ pub fn shared_memory(process: Pid) -> u64 {
         let path = entry.path();
         let target = fs::read_link(&path).ok()?;
         let is_in_memory = target.starts_with("/")
-            && rustix::fs::statfs(&path).is_ok_and(|it| it.f_type == TMPFS_MAGIC);
+            && rustix::fs::statfs(&path).is_ok_and(|filesystem| filesystem.f_type == TMPFS_MAGIC);
         Some(fs::metadata(is_in_memory.then_some(path)?).ok()?.blocks() * 512)
     };
     // A mapped file is often open too.

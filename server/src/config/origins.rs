@@ -191,9 +191,12 @@ impl fmt::Display for Origins {
 impl Origins {
     /// Records a valid setting. `is_in_file` is `true` if it came from zoo.cfg.
     pub(super) fn record(&mut self, setting: &Setting, is_in_file: bool, effect: Effect) {
-        let place = setting.place.to_owned();
-        let value = setting.value.to_owned();
-        let origin = Origin { place, value, is_in_file, effect };
+        let origin = Origin {
+            place: setting.place.to_owned(),
+            value: setting.value.to_owned(),
+            is_in_file,
+            effect,
+        };
         self.settings.insert(setting.name().to_owned(), origin);
     }
 

@@ -60,7 +60,8 @@ pub(crate) fn mask_values(text: &str, is_masked: impl Fn(&str) -> bool, mask: &s
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut masked = String::new();
     for (number, line) in (1..).zip(text.lines()) {
-        let property = properties.iter().find(|it| (it.line..=it.end).contains(&number));
+        let property =
+            properties.iter().find(|property| (property.line..=property.end).contains(&number));
         let key = match property {
             Some(property) => Some(property.key.as_str()).filter(|key| is_masked(key)),
             None => {

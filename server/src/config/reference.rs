@@ -65,7 +65,9 @@ mod tests {
             Some((prefix, _)) => format!("{prefix}1"),
             None => key.to_owned(),
         };
-        entries.into_iter().flat_map(move |it| it.keys.iter().map(move |key| (fill(key), it.value)))
+        entries
+            .into_iter()
+            .flat_map(move |entry| entry.keys.iter().map(move |key| (fill(key), entry.value)))
     }
 
     fn parse(key: &str, value: &str) -> Result<Config, ServerError> {
@@ -116,7 +118,7 @@ mod tests {
     #[test]
     fn every_recognized_key_is_documented() {
         let is_documented = |key: &str| {
-            all_entries().flat_map(|it| it.keys).any(|known| match known.split_once('<') {
+            all_entries().flat_map(|entry| entry.keys).any(|known| match known.split_once('<') {
                 Some((prefix, _)) => key.starts_with(prefix),
                 None => key == *known,
             })

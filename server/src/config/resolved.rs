@@ -96,7 +96,8 @@ impl Settings {
             }
             "pinfold.metricsQueues" => self.metrics_queues = setting.positive()? as usize,
             "pinfold.metricsToken" => {
-                self.metrics_token = Some(setting.value.to_owned()).filter(|it| !it.is_empty());
+                self.metrics_token =
+                    Some(setting.value.to_owned()).filter(|token| !token.is_empty());
             }
             "pinfold.consoleTeamLogin" => self.console_team_login = setting.strict_bool()?,
             "nio.sessionlessCnxnTimeout" => {

@@ -129,9 +129,15 @@ impl Sasl {
     fn add_provider(&mut self, setting: &Setting, name: &str) {
         let class = setting.value.strip_prefix(PROVIDERS).unwrap_or(setting.value);
         match class {
-            "SASLAuthenticationProvider" => drop(self.providers.insert("sasl".to_owned())),
-            "X509AuthenticationProvider" => drop(self.providers.insert("x509".to_owned())),
-            "EnsembleAuthenticationProvider" => drop(self.providers.insert("ensemble".to_owned())),
+            "SASLAuthenticationProvider" => {
+                self.providers.insert("sasl".to_owned());
+            }
+            "X509AuthenticationProvider" => {
+                self.providers.insert("x509".to_owned());
+            }
+            "EnsembleAuthenticationProvider" => {
+                self.providers.insert("ensemble".to_owned());
+            }
             "DigestAuthenticationProvider" | "IPAuthenticationProvider" => {}
             _ => {
                 let place = setting.place;

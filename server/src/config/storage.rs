@@ -99,7 +99,7 @@ impl Storage {
 }
 
 fn has_file(fs: &dyn FileSystem, directory: &Path, name: &str) -> bool {
-    fs.list(directory).is_ok_and(|names| names.iter().any(|it| it == name))
+    fs.list(directory).is_ok_and(|names| names.iter().any(|present| present == name))
 }
 
 impl Config {
@@ -122,7 +122,7 @@ impl Config {
         let has_marker = |dir: &Path| markers.iter().any(|name| has_file(&**fs, dir, name));
         if Settings::from(&*self).requires_initialize
             && DataDir::is_blank(&**fs, &self.data_dir)
-            && let Some(directory) = self.directories().find(|it| !has_marker(it))
+            && let Some(directory) = self.directories().find(|directory| !has_marker(directory))
         {
             let reason = format!(
                 "this server has no data, and {} has no file named {}; mount the server's volume; \

@@ -128,14 +128,18 @@ impl Connections {
 
     /// Closes all connections immediately.
     pub(crate) fn kill_all(&self) {
-        self.table().connections.values().for_each(|connection| connection.kill());
+        for connection in self.table().connections.values() {
+            connection.kill();
+        }
     }
 
     /// Closes all connections that were accepted in read-only mode.
     pub(crate) fn kill_read_only(&self) {
         let table = self.table();
         let readers = table.connections.values().filter(|connection| connection.is_read_only());
-        readers.for_each(|connection| connection.kill());
+        for connection in readers {
+            connection.kill();
+        }
     }
 
     /// Flushes the output of the given connections.
@@ -146,12 +150,18 @@ impl Connections {
     pub(crate) fn flush(&self, mut connections: Vec<Arc<Connection>>, runtime: &Handle) {
         self.enforce_budget();
         if connections.len() <= MAX_INLINE_FLUSHES {
-            return connections.iter().for_each(|connection| connection.flush());
+            return {
+                for connection in &connections {
+                    connection.flush();
+                }
+            };
         }
         while !connections.is_empty() {
             let batch = connections.split_off(connections.len().saturating_sub(FLUSH_BATCH));
             runtime.spawn(unconstrained(async move {
-                batch.iter().for_each(|connection| connection.flush());
+                for connection in &batch {
+                    connection.flush();
+                }
             }));
         }
     }
@@ -227,11 +237,16 @@ mod tests {
     async fn stalled_clients_are_disconnected_before_a_larger_one_that_reads() {
         let connections = Connections::new(10_000, 0);
         let stalled = [1_000, 3_000, 2_000].map(|size| connection_with_output(&connections, size));
-        stalled.iter().for_each(|connection| connection.set_blocked(true));
+        for connection in &stalled {
+            connection.set_blocked(true);
+        }
         tokio::time::advance(Duration::from_secs(1)).await;
         let reader = connection_with_output(&connections, 8_000);
         connections.enforce_budget();
-        assert_eq!(stalled.each_ref().map(|it| it.has_overrun()), [false, true, true]);
+        assert_eq!(
+            stalled.each_ref().map(|connection| connection.has_overrun()),
+            [false, true, true]
+        );
         assert!(!reader.has_overrun());
         assert_eq!(connections.unread().used(), 9_000);
     }

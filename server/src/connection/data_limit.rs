@@ -173,7 +173,9 @@ impl DataLimit {
             }
             if !is_repeated {
                 pending.bytes += growth.added;
-                growth.acls.into_iter().for_each(|acls| pending.acls.push_front(acls));
+                for acls in growth.acls {
+                    pending.acls.push_front(acls);
+                }
                 pending.acls.truncate(MAX_PENDING_ACLS);
                 added += growth.added;
             }

@@ -112,8 +112,13 @@ mod tests {
 
     fn lease() -> Lease {
         let virtual_clock = Some(ServerClock::start());
-        let renewed = Notify::new();
-        Lease { is_needed: true, virtual_clock, until_ms: 0.into(), grace_ms: 1000, renewed }
+        Lease {
+            is_needed: true,
+            virtual_clock,
+            until_ms: 0.into(),
+            grace_ms: 1000,
+            renewed: Notify::new(),
+        }
     }
 
     #[tokio::test(start_paused = true)]

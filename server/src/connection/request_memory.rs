@@ -30,8 +30,7 @@ impl RequestMemory {
         let turns =
             (limit / 2 / max_frame.saturating_add(READ_BYTES)).clamp(1, Semaphore::MAX_PERMITS);
         let turns = Semaphore::new(turns);
-        let shortages = AtomicU64::new(0);
-        RequestMemory { budget: Budget::new(limit), turns, shortages }
+        RequestMemory { budget: Budget::new(limit), turns, shortages: AtomicU64::new(0) }
     }
 
     pub(crate) fn budget(&self) -> &Budget {

@@ -108,8 +108,10 @@ impl SessionClock {
     pub(crate) fn reset(&mut self, open: impl Iterator<Item = (i64, i32, u32)>, now_ms: i64) {
         let mut previous = std::mem::take(&mut self.sessions);
         for (id, timeout_ms, attachment) in open {
-            match previous.remove(&id).filter(|it| it.attachment == Some(attachment)) {
-                Some(local) => drop(self.sessions.insert(id, local)),
+            match previous.remove(&id).filter(|tracked| tracked.attachment == Some(attachment)) {
+                Some(local) => {
+                    self.sessions.insert(id, local);
+                }
                 None => self.begin_remote(id, timeout_ms, now_ms),
             }
         }
@@ -214,7 +216,9 @@ mod tests {
     #[test]
     fn reset_keeps_only_the_sessions_that_are_still_local() {
         let mut clock = SessionClock::new(200);
-        (1..=3).for_each(|id| drop(clock.begin_local(id, 400, 0, 0)));
+        for id in 1..=3 {
+            clock.begin_local(id, 400, 0, 0);
+        }
         // Session 2 has moved, session 3 has ended and session 4 is new.
         clock.reset([(1, 400, 0), (2, 400, 1), (4, 400, 0)].into_iter(), 300);
         assert_eq!(clock.expire(true, 900), [(1, Some(0))]);

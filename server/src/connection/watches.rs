@@ -165,7 +165,9 @@ impl WatchTable {
 
     /// Notes that the connection's watches on `path` ask for the data of each created znode.
     pub(crate) fn request_data(&mut self, path: &str, watcher: Watcher) {
-        if let Some(modes) = self.data.by_path.get_mut(path).and_then(|it| it.get_mut(&watcher)) {
+        if let Some(modes) =
+            self.data.by_path.get_mut(path).and_then(|watchers| watchers.get_mut(&watcher))
+        {
             *modes |= WITH_DATA;
         }
     }
@@ -333,7 +335,9 @@ impl WatchIndex {
         if watchers.is_empty() {
             self.remove_path(path);
         }
-        exhausted.into_iter().for_each(|watcher| self.unindex(path, watcher));
+        for watcher in exhausted {
+            self.unindex(path, watcher);
+        }
     }
 
     fn fire_with_parents(&mut self, path: &str, notified: &mut Notified) {

@@ -50,7 +50,9 @@ impl Server {
         if link == Link::Cut {
             let mut connections = self.shared.connections.all();
             connections.retain(|connection| session.is_none_or(|id| connection.session_id() == id));
-            connections.iter().for_each(|connection| connection.kill());
+            for connection in &connections {
+                connection.kill();
+            }
         }
     }
 

@@ -13,7 +13,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 pub(crate) fn with_interface_index(address: &str) -> io::Result<Cow<'_, str>> {
     let scoped = address.split_once('%').filter(|(host, _)| host.starts_with('['));
     let Some((host, (name, port))) =
-        scoped.and_then(|(host, it)| Some((host, it.split_once(']')?)))
+        scoped.and_then(|(host, rest)| Some((host, rest.split_once(']')?)))
     else {
         return Ok(Cow::Borrowed(address));
     };

@@ -55,7 +55,9 @@ impl Links {
     pub(crate) fn set(&self, session: Option<i64>, link: Link) {
         self.is_active.store(true, Ordering::Relaxed);
         self.table.send_modify(|table| match session {
-            Some(session) => drop(table.per_session.insert(session, link)),
+            Some(session) => {
+                table.per_session.insert(session, link);
+            }
             None => *table = Table { default: link, per_session: HashMap::new() },
         });
     }

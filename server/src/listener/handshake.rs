@@ -118,7 +118,8 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
     }
     let (min, max) = shared.config.session_timeouts_ms();
     let known = shared.state().sessions().get(request.session_id).cloned();
-    let (attachment, current_ms) = known.map_or((0, 0), |it| (it.attachment, it.timeout_ms));
+    let (attachment, current_ms) =
+        known.map_or((0, 0), |session| (session.attachment, session.timeout_ms));
     // Only the client may shorten the timeout of its session. If lower limits did so and the reply
     // were lost, the client would hold its locks after the session has expired.
     let timeout_ms = request.timeout_ms.clamp(min, max.max(current_ms));
@@ -222,8 +223,12 @@ fn open_read_only(shared: &Shared, connection: &Connection, request: &ConnectReq
         return false;
     };
     let activity = Arc::new(Activity::new(timeout_ms, shared.clock.now_ms()));
-    let read_only = true;
-    connection.begin_session(AttachedSession { session_id, attachment: 0, activity, read_only });
+    connection.begin_session(AttachedSession {
+        session_id,
+        attachment: 0,
+        activity,
+        read_only: true,
+    });
     // Check the mode again, because `Shared::serve` may have ended read-only mode concurrently. If
     // read-only mode ends after this check, `Shared::serve` finds this connection and closes it.
     if !shared.is_read_only() {

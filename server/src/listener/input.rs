@@ -75,9 +75,15 @@ struct Batch {
 impl Batch {
     fn new() -> Batch {
         let received = Instant::now();
-        let submissions = Vec::new();
-        let last_read = None;
-        Batch { received, frames: 0, bytes: 0, submissions, sent: 0, reads: 0, last_read }
+        Batch {
+            received,
+            frames: 0,
+            bytes: 0,
+            submissions: Vec::new(),
+            sent: 0,
+            reads: 0,
+            last_read: None,
+        }
     }
 
     /// Records a read that was served directly.
@@ -366,9 +372,15 @@ impl<'a, R> Input<'a, R> {
         );
         let bytes = self.connection.submit(frame_bytes, &ordered, &auth);
         self.shared.backlog.add(bytes);
-        let connection = self.connection.clone();
-        let received = batch.received;
-        let submission = Submission { connection, xid, operation, auth, bytes, reserved, received };
+        let submission = Submission {
+            connection: self.connection.clone(),
+            xid,
+            operation,
+            auth,
+            bytes,
+            reserved,
+            received: batch.received,
+        };
         batch.submissions.push((submission, ordered));
         !self.is_closing
     }

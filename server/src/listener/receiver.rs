@@ -58,9 +58,16 @@ pub(super) struct Receiver<'a, R> {
 impl<'a, R> Receiver<'a, R> {
     pub(super) fn new(socket: R, max_frame: usize, memory: &'a RequestMemory) -> Self {
         let frames = FrameDecoder { max: max_frame };
-        let buffer = BytesMut::new();
         let charge = memory.charge();
-        Receiver { socket, frames, buffer, charge, memory, turn: None, window: None }
+        Receiver {
+            socket,
+            frames,
+            buffer: BytesMut::new(),
+            charge,
+            memory,
+            turn: None,
+            window: None,
+        }
     }
 
     /// Returns the bytes that have not been decoded.

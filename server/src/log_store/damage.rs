@@ -54,7 +54,8 @@ pub(crate) fn start_over(
     let register = claim.vote_register().read().ok().flatten();
     let saved = register.and_then(|bytes| Saved::decode(&bytes)).map(|saved| saved.hard_state);
     let marked = claim.marked().ok().filter(|marked| marked.cluster == cluster);
-    let votes = [saved.map(|it| (it.term, it.vote)), marked.map(|it| (it.term, it.vote))];
+    let votes =
+        [saved.map(|state| (state.term, state.vote)), marked.map(|state| (state.term, state.vote))];
     let (term, vote) = votes.into_iter().flatten().max().unwrap_or_default();
     let hard_state = leader.hard_state(term, vote);
     let saved = Saved { hard_state, ..Saved::new(&cluster_info) };

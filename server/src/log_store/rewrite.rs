@@ -53,7 +53,10 @@ impl DiskLog {
     /// whole directory is missing, every snapshot should.
     pub(crate) fn keeps_snapshot(&self, id: SnapshotId) -> bool {
         self.newest.as_ref().map(snapshot_id) == Some(id)
-            || self.snapshots.list().map_or_else(|it| it.is_unreadable(), |ids| ids.contains(&id))
+            || self
+                .snapshots
+                .list()
+                .map_or_else(|error| error.is_unreadable(), |ids| ids.contains(&id))
     }
 
     /// Returns `true` if the log continues a snapshot or starts at the first record, so that a

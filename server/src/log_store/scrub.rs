@@ -174,7 +174,9 @@ impl Step {
             return self.suspects.report(Suspect::Directory);
         }
         let is_damaged = |result: Result<(), Error>| {
-            result.is_err_and(|it| it.is_unreadable() || matches!(it, Error::Unsuitable { .. }))
+            result.is_err_and(|error| {
+                error.is_unreadable() || matches!(error, Error::Unsuitable { .. })
+            })
         };
         let small = [
             self.upkeep.verify_identity(),
@@ -214,7 +216,9 @@ impl Step {
                     continue;
                 }
                 Ok((None, _)) => {}
-                Err(error) => _ = self.suspects.report_snapshot(id, error),
+                Err(error) => {
+                    self.suspects.report_snapshot(id, error);
+                }
             }
             remaining.pop_front();
         }

@@ -68,7 +68,9 @@ impl DiskLog {
         }
         let suspects = Suspects::default();
         let newest_first = snapshots.list().map_err(classify)?.into_iter().rev();
-        newest_first.zip(rejected).for_each(|(id, error)| _ = suspects.report_snapshot(id, error));
+        for (id, error) in newest_first.zip(rejected) {
+            suspects.report_snapshot(id, error);
+        }
         // Purge before the first write, because surplus snapshots may have filled the disk.
         let pin = snapshots.pin(base);
         snapshots.purge(kept).map_err(classify)?;

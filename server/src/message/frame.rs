@@ -111,11 +111,15 @@ impl Frame {
             }
             Frame::ConnectedSessions(sessions) => {
                 out.put_u8(CONNECTED_SESSIONS);
-                sessions.iter().for_each(|id| out.put_i64_le(*id));
+                for id in sessions {
+                    out.put_i64_le(*id);
+                }
             }
             Frame::ActiveSessions { sessions, has_wide_counters } => {
                 out.put_u8(ACTIVE_SESSIONS);
-                sessions.iter().for_each(|id| out.put_i64_le(*id));
+                for id in sessions {
+                    out.put_i64_le(*id);
+                }
                 if *has_wide_counters {
                     out.put_i64_le(0);
                 }
@@ -285,7 +289,9 @@ mod tests {
     #[test]
     fn frames_round_trip_when_received_byte_by_byte() {
         let mut wire = BytesMut::new();
-        frames().iter().for_each(|frame| frame.encode(&mut wire));
+        for frame in frames() {
+            frame.encode(&mut wire);
+        }
         let mut input = BytesMut::new();
         let mut decoded = Vec::new();
         for byte in wire {

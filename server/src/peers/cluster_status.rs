@@ -131,11 +131,11 @@ impl ClusterStatus {
                 .invited
                 .as_mut()
                 .is_some_and(|runs| *runs.entry(hello.from).or_insert(run_id) == run_id);
-        Some(if is_invited && !joined_late {
-            HelloResponse::Invited(cluster_info)
+        if is_invited && !joined_late {
+            Some(HelloResponse::Invited(cluster_info))
         } else {
-            HelloResponse::Member(ClusterInfo { joined_late, ..cluster_info })
-        })
+            Some(HelloResponse::Member(ClusterInfo { joined_late, ..cluster_info }))
+        }
     }
 }
 

@@ -130,8 +130,12 @@ impl PeerSecurity {
     fn open(settings: &PeerTls) -> Result<PeerSecurity, ServerError> {
         let acceptor = TlsServer::open(&settings.tls)?;
         let connector = tls::connector(&settings.tls)?;
-        let logged = DistinctLog::default();
-        Ok(PeerSecurity { settings: settings.clone(), acceptor, connector, logged })
+        Ok(PeerSecurity {
+            settings: settings.clone(),
+            acceptor,
+            connector,
+            logged: DistinctLog::default(),
+        })
     }
 
     /// Logs a rejection unless it was logged recently. Rejected servers retry immediately, so the

@@ -149,7 +149,9 @@ impl Discovery<'_> {
                     self.saw_no_election.insert(peer);
                     existing = Some(cluster_info);
                 }
-                Ok(Ok(HelloResponse::New { .. })) => _ = round.new_servers.insert(peer),
+                Ok(Ok(HelloResponse::New { .. })) => {
+                    round.new_servers.insert(peer);
+                }
                 Ok(Ok(HelloResponse::Recovering)) => round.has_data = true,
                 Ok(Ok(HelloResponse::WrongId { actual_id })) => self.log_wrong_id(peer, actual_id),
                 // A server only welcomes the members of its own ensemble.

@@ -36,7 +36,9 @@ pub(crate) async fn find_leader(
     let peers = config.ensemble.members().filter(|member| member.id != acceptor.id);
     let links: Vec<_> = peers.map(link).collect();
     loop {
-        links.iter().for_each(|(peer, link)| link.control.send(Frame::Raft(query.request(*peer))));
+        for (peer, link) in &links {
+            link.control.send(Frame::Raft(query.request(*peer)));
+        }
         let deadline = Instant::now() + QUERY_INTERVAL;
         while let Ok(Some(message)) = timeout_at(deadline, inbox.recv()).await {
             if let Message::Peer { frame: Frame::Raft(bytes), .. } = message

@@ -110,13 +110,11 @@ struct Deferred {
 
 impl Deferred {
     fn begin() -> Deferred {
-        let finished = Finished::default();
-        let flush = BTreeMap::new();
         Deferred {
             started: Instant::now(),
             reads: 0,
-            finished,
-            flush,
+            finished: Finished::default(),
+            flush: BTreeMap::new(),
             audited: Vec::new(),
             operators: Vec::new(),
             is_restored: false,
@@ -157,7 +155,9 @@ impl Pipeline {
             let positions: Vec<(u64, u64, u64)> = chunk.iter().map(position).collect();
             let rest = self.apply_chunk(chunk)?;
             let unapplied = rest.entries.len();
-            rest.entries.into_iter().rev().for_each(|c| self.log.committed.push_front(c));
+            for c in rest.entries.into_iter().rev() {
+                self.log.committed.push_front(c);
+            }
             let done = positions.len() - unapplied;
             if let Some(&(index, term, _)) = positions[..done].last() {
                 self.consensus.applied(index);

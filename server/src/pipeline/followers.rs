@@ -104,7 +104,9 @@ mod tests {
         // Server 1 is always one entry behind, 2 makes half the progress, and 3 never responds.
         let mut step = |tick: u64, second_index| {
             let now = start + Duration::from_millis(50 * tick);
-            [1, 2].into_iter().for_each(|id| followers.record_message(id));
+            for id in [1, 2] {
+                followers.record_message(id);
+            }
             followers.update(&[(1, tick - 1), (2, second_index), (3, tick)].into(), tick, now);
             followers.lagging(now)
         };

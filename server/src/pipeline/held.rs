@@ -108,7 +108,9 @@ impl Pipeline {
         while let Some((submission, ordered)) = rest.pop_front() {
             self.order(submission, ordered);
             if let Some(held) = self.held.requests.get_mut(&connection) {
-                held.pop_back().into_iter().for_each(|throttled| rest.push_front(throttled));
+                if let Some(throttled) = held.pop_back() {
+                    rest.push_front(throttled);
+                }
                 *held = rest;
                 return;
             }

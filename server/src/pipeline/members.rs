@@ -494,7 +494,9 @@ impl Pipeline {
         if is_growing && membership.is_single(self.consensus.id()) {
             // Record this server as the only voter, even if its file makes it an observer.
             first.members.retain(|id, _| membership.voters.contains(id));
-            first.members.values_mut().for_each(|member| member.is_observer = false);
+            for member in first.members.values_mut() {
+                member.is_observer = false;
+            }
         } else if self.shared.config.reconfig_enabled {
             // As in ZooKeeper, a nonzero version overrides each server's static configuration.
             first.version = self.shared.state().last_zxid();

@@ -310,7 +310,9 @@ impl Pipeline {
         let statistics = &self.shared.statistics;
         statistics.batches.add(proposals.batch.len() as u64);
         if self.shared.config.is_distributed() {
-            proposals.batch.iter().for_each(|entry| statistics.proposed(entry.len()));
+            for entry in &proposals.batch {
+                statistics.proposed(entry.len());
+            }
         }
         match self.consensus.propose(std::mem::take(&mut proposals.batch)) {
             Ok(_) => Ok(()),

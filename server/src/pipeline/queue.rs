@@ -138,7 +138,9 @@ impl RequestQueue {
             }
             // The committed entry has no local requester, so leave the queue unchanged.
             other => {
-                other.into_iter().for_each(|waiting| self.waiting.push_front(waiting));
+                for waiting in other {
+                    self.waiting.push_front(waiting);
+                }
                 None
             }
         }
@@ -209,7 +211,9 @@ mod tests {
         assert!(matches!(resent[0].body, Body::Void(_)) && resent[0].origin.sequence == 1);
         assert!(matches!(resent[1].body, Body::Restore(_)) && resent[1].origin.sequence == 2);
         queue.close_batch();
-        resent.iter().for_each(|entry| assert!(queue.pop_entry(entry.origin).is_some()));
+        for entry in &resent {
+            assert!(queue.pop_entry(entry.origin).is_some());
+        }
         assert_eq!(queue.entry_bytes(), 0);
     }
 }

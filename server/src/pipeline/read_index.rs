@@ -52,7 +52,9 @@ impl ReadIndex {
         let number = u64::from_le_bytes(number.try_into().ok()?);
         if number > self.confirmed {
             let covered = self.pending.range_mut(self.confirmed + 1..=number);
-            covered.for_each(|(_, sync)| sync.index = Some(index));
+            for (_, sync) in covered {
+                sync.index = Some(index);
+            }
             self.confirmed = number;
         }
         Some(number)
@@ -67,7 +69,10 @@ impl ReadIndex {
     /// them with their paths.
     fn take(&mut self, applied: u64) -> Vec<(Submission, String)> {
         let is_complete = |(number, _): &mut (u64, Submission)| {
-            self.pending.get(number).and_then(|sync| sync.index).is_some_and(|it| it <= applied)
+            self.pending
+                .get(number)
+                .and_then(|sync| sync.index)
+                .is_some_and(|index| index <= applied)
         };
         let done: Vec<_> = self.ready.extract_if(.., is_complete).collect();
         let take = |(number, submission)| Some((submission, self.pending.remove(&number)?.path));
@@ -81,7 +86,8 @@ impl ReadIndex {
 
     /// Removes the ready `sync` of a closed connection, and returns it for cleanup.
     pub(super) fn forget(&mut self, connection: u64) -> Option<Submission> {
-        let at = self.ready.iter().position(|(_, it)| it.connection.id == connection)?;
+        let at =
+            self.ready.iter().position(|(_, submission)| submission.connection.id == connection)?;
         let (number, submission) = self.ready.remove(at);
         self.cancel(number);
         Some(submission)
@@ -115,7 +121,8 @@ impl Pipeline {
     /// Responds to the completed syncs, and releases the requests that they held back.
     pub(super) fn complete_syncs(&mut self) {
         for (owner, path) in self.read_index.take(self.log.index()) {
-            let (zxid, xid) = (self.shared.state().last_zxid(), owner.xid);
+            let zxid = self.shared.state().last_zxid();
+            let xid = owner.xid;
             owner.connection.append(|out| reply::synced(out, xid, zxid, path));
             self.held.release(owner.connection.id);
             let response = ResponseInfo { operation: owner.operation, xid, zxid };

@@ -97,8 +97,10 @@ impl Renewals {
 
     /// Removes the renewals up to the latest complete one, and returns the time of its report.
     fn take_complete(&mut self, applied: u64) -> Option<i64> {
-        let at =
-            self.pending.iter().rposition(|it| it.index.is_some_and(|index| index <= applied))?;
+        let at = self
+            .pending
+            .iter()
+            .rposition(|renewal| renewal.index.is_some_and(|index| index <= applied))?;
         self.pending.drain(..=at).next_back().map(|renewal| renewal.sent_ms)
     }
 }
@@ -176,7 +178,10 @@ impl Pipeline {
         if shared.stop_serving() {
             tracing::warn!("the lease has ended because {}; not serving clients", self.diagnose());
             let connections = shared.connections.all();
-            connections.iter().filter(|it| it.session().is_none()).for_each(|it| it.kill());
+            for connection in connections.iter().filter(|connection| connection.session().is_none())
+            {
+                connection.kill();
+            }
         }
         let voters = &self.log.membership().voters;
         let closes_all = 2 * voters.iter().filter(|id| self.hears_from(**id)).count()

@@ -71,7 +71,10 @@ impl Sessions {
     /// Tracks exactly the sessions in the state, and restarts the timeouts of the remote ones.
     fn reset(&mut self, shared: &Shared) {
         let state = shared.state();
-        let open = state.sessions().iter().map(|(id, it)| (id, it.timeout_ms, it.attachment));
+        let open = state
+            .sessions()
+            .iter()
+            .map(|(id, session)| (id, session.timeout_ms, session.attachment));
         self.clock.reset(open, shared.clock.now_ms());
     }
 

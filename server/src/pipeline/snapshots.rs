@@ -50,22 +50,16 @@ impl Snapshots {
     /// Creates a scheduler that takes a snapshot after every `every` entries.
     pub(crate) fn new(store: SnapshotStore, environment: Environment, every: u64) -> Snapshots {
         let every = every.max(2);
-        let since = 0;
-        let since_bytes = 0;
-        let covered = 0;
-        let writer = None;
-        let zxid = 0;
-        let replace_at = None;
         Snapshots {
             store,
             environment,
             every,
-            since,
-            since_bytes,
-            covered,
-            writer,
-            zxid,
-            replace_at,
+            since: 0,
+            since_bytes: 0,
+            covered: 0,
+            writer: None,
+            zxid: 0,
+            replace_at: None,
         }
     }
 
@@ -97,7 +91,9 @@ impl Snapshots {
         kept: usize,
         report: UnboundedSender<Message>,
     ) {
-        (self.since, self.covered, self.zxid) = (0, self.since_bytes, image.last_zxid());
+        self.since = 0;
+        self.covered = self.since_bytes;
+        self.zxid = image.last_zxid();
         let store = self.store.clone();
         let work = move || {
             let written = write_snapshot_keeping(&store, &meta, image.blocks(), kept);

@@ -151,7 +151,8 @@ pub(super) fn shares_address(one: &Configuration, other: &Configuration) -> bool
         let places = member.places().into_iter().filter(|place| !place.is_wildcard());
         places.map(|place| place.peer_address().to_ascii_lowercase()).collect::<BTreeSet<_>>()
     };
-    let mut pairs = one.members.iter().filter_map(|(id, it)| Some((it, other.members.get(id)?)));
+    let mut pairs =
+        one.members.iter().filter_map(|(id, member)| Some((member, other.members.get(id)?)));
     pairs.any(|(one, other)| !addresses(one).is_disjoint(&addresses(other)))
 }
 

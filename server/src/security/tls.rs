@@ -89,9 +89,12 @@ impl TlsServer {
     /// Returns an error that names the setting and the file if a store cannot be loaded.
     pub(crate) fn open(settings: &Settings) -> Result<TlsServer, ServerError> {
         let config = Reloading::open(settings, config)?;
-        let handshakes = AtomicUsize::new(0);
-        let expected = Mutex::default();
-        Ok(TlsServer { settings: settings.clone(), config, handshakes, expected })
+        Ok(TlsServer {
+            settings: settings.clone(),
+            config,
+            handshakes: AtomicUsize::new(0),
+            expected: Mutex::default(),
+        })
     }
 
     /// Returns the number of handshakes in progress.

@@ -153,7 +153,9 @@ impl Quantiles {
     pub(crate) fn reset(&self) {
         self.summary.reset();
         self.total_us.store(0, Relaxed);
-        self.buckets.iter().for_each(|bucket| bucket.store(0, Relaxed));
+        for bucket in &self.buckets {
+            bucket.store(0, Relaxed);
+        }
     }
 }
 
@@ -197,7 +199,9 @@ mod tests {
     fn quantiles_match_the_recorded_values() {
         let quantiles = Quantiles::default();
         assert_eq!((quantiles.at(0.5), quantiles.summary.min()), (0, 0));
-        (1..=100).for_each(|value| quantiles.add(value));
+        for value in 1..=100 {
+            quantiles.add(value);
+        }
         quantiles.add_times(5_000, 2);
         assert_eq!((quantiles.at(0.5), quantiles.at(0.95), quantiles.at(0.999)), (51, 97, 5_000));
         let summary = &quantiles.summary;

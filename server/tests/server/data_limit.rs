@@ -111,7 +111,9 @@ fn pipelined_writes_to_a_follower_do_not_overshoot_the_limit() {
     let follower = (ensemble.leader() + 1) % 3;
     let mut client = ensemble.connect(follower);
     let request = create("/n-", &"x".repeat(10_000), SEQUENTIAL);
-    (0..60).for_each(|_| _ = client.send(OpCode::Create, &request));
+    for _ in 0..60 {
+        client.send(OpCode::Create, &request);
+    }
     let created = (0..60).filter(|_| client.reply().unwrap().code() == Some(ErrorCode::Ok)).count();
     assert!((10..=19).contains(&created), "{created}");
     fill(&mut client, "/rest", &"x".repeat(10_000), 0);

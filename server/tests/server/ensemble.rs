@@ -72,7 +72,9 @@ fn acknowledged_writes_survive_a_restart_of_all_servers() {
     for index in 0..3 {
         ensemble.connect(index).create(&format!("/n{index}"), "");
     }
-    (0..3).for_each(|index| ensemble.stop(index));
+    for index in 0..3 {
+        ensemble.stop(index);
+    }
     let started: Vec<_> = (0..3)
         .map(|index| ensemble.config(index))
         .map(|config| std::thread::spawn(|| Server::builder().config(config).start().unwrap()))
@@ -211,7 +213,9 @@ fn server_with_foreign_data_or_a_duplicate_id_cannot_join() {
     let mut foreign = theirs.connect(outsider);
     foreign.create("/theirs", "");
     ours.stop(outsider);
-    (0..3).for_each(|index| theirs.stop(index));
+    for index in 0..3 {
+        theirs.stop(index);
+    }
     let text = ours.texts[outsider].clone();
     let dir = |ensemble: &Ensemble| ensemble.folders[outsider].path().display().to_string();
     ours.texts[outsider] = text.replace(&dir(&ours), &dir(&theirs));
@@ -239,13 +243,17 @@ fn unresolvable_peer_does_not_prevent_a_quorum() {
     // The third server's host name does not resolve, but the other two still form a quorum.
     let mut ensemble = Ensemble::of(2);
     ensemble.connect(0).create("/n", "");
-    (0..2).for_each(|index| ensemble.stop(index));
+    for index in 0..2 {
+        ensemble.stop(index);
+    }
     let port = pinfold_testkit::free_port();
     for index in 0..2 {
         let line = format!("server.3=no-such-host.invalid:{port}:0;127.0.0.1:0\n");
         ensemble.texts[index].push_str(&line);
     }
-    (0..2).for_each(|index| ensemble.start(index));
+    for index in 0..2 {
+        ensemble.start(index);
+    }
     ensemble.connect(1).stat("/n");
 }
 

@@ -116,7 +116,9 @@ fn editing_the_configuration_grows_and_shrinks_the_ensemble() {
 fn initialize_file_allows_bootstrapping_without_autocreate() {
     let mut ensemble = Ensemble::prepared(3, 0, "db.autocreate=false\ninitLimit=1\n");
     let file = |ensemble: &Ensemble, at: usize| ensemble.folders[at].path().join("initialize");
-    (0..2).for_each(|index| std::fs::write(file(&ensemble, index), "").unwrap());
+    for index in 0..2 {
+        std::fs::write(file(&ensemble, index), "").unwrap();
+    }
     // The third server has no marker file. For all the ensemble knows, this server could have lost
     // its disk. It therefore joins the ensemble without taking part in the bootstrap.
     let started: Vec<_> = (0..3).map(|index| ensemble.begin(index)).collect();

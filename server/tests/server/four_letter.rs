@@ -501,7 +501,9 @@ fn words_may_be_fragmented_or_followed_by_other_bytes() {
     assert_eq!(ask(&target.address, "isro and trailing text"), "rw");
     let mut connection = raw_client::connection(&target.address);
     // Send each byte in a separate packet.
-    "ruok".bytes().for_each(|byte| connection.send(&[byte]).unwrap());
+    for byte in "ruok".bytes() {
+        connection.send(&[byte]).unwrap();
+    }
     assert_eq!(connection.rest().unwrap(), "imok");
     for bytes in [[0xff, 0xf4, 0xff, 0xfd], *b"RUOK", *b"none"] {
         assert_eq!(ask(&target.address, bytes), "", "{bytes:?}");

@@ -63,7 +63,9 @@ fn burst_of_connections_cannot_exceed_the_limit() {
     let mut request = BytesMut::new();
     handshake(10_000).encode(&mut request);
     // Sending may fail on the connections that the server has already closed.
-    burst.iter_mut().for_each(|connection| drop(connection.send_frame(&request)));
+    for connection in &mut burst {
+        let _ = connection.send_frame(&request);
+    }
     let served = burst.iter_mut().filter_map(|connection| connection.frame().ok()).count();
     assert_eq!(served, 5);
 }
@@ -75,8 +77,7 @@ fn multi_read_rejects_operations_beyond_the_byte_limit() {
     client.create("/big", &"x".repeat(60_000));
     let read = || {
         let path = "/big".to_owned();
-        let watch = false;
-        MultiOp::GetData(GetDataRequest { path, watch })
+        MultiOp::GetData(GetDataRequest { path, watch: false })
     };
     let ops = (0..3).map(|_| read()).collect();
     let reply = client.call_raw(OpCode::MultiRead.code(), &multi(ops));

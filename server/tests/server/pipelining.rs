@@ -100,7 +100,9 @@ fn concurrent_sessions_each_receive_their_responses_in_order() {
             })
         })
         .collect();
-    workers.into_iter().for_each(|worker| worker.join().unwrap());
+    for worker in workers {
+        worker.join().unwrap();
+    }
 }
 
 #[test]

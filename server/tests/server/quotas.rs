@@ -97,7 +97,9 @@ fn long_paths_and_acls_are_bounded_by_a_hard_byte_quota() {
     let long_acl =
         |name: usize, user: usize| with_reader(name.to_string(), format!("{user:0>50000}"));
     let mut accepted = |requests: Vec<CreateRequest>| {
-        requests.iter().for_each(|request| _ = client.send(OpCode::Create, request));
+        for request in &requests {
+            client.send(OpCode::Create, request);
+        }
         let codes: Vec<_> = requests.iter().map(|_| client.reply().unwrap().code()).collect();
         codes.into_iter().filter(|code| *code != Some(ErrorCode::QuotaExceeded)).count()
     };

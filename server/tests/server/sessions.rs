@@ -36,8 +36,11 @@ fn timeout_is_renegotiated_on_each_connection() {
     let first = target.connect();
     for (requested, expected) in [(5000, 5000), (1, 4000), (1_000_000, 40_000)] {
         let session_id = first.id();
-        let password = first.session.granted.password.clone();
-        let request = ConnectRequest { session_id, password, ..handshake(requested) };
+        let request = ConnectRequest {
+            session_id,
+            password: first.session.granted.password.clone(),
+            ..handshake(requested)
+        };
         assert_eq!(
             RawClient::open(&target.address, &request).unwrap().session.granted.timeout_ms,
             expected

@@ -35,7 +35,8 @@ impl<L: LogStore> RaftNode<L> {
         let waiting = raft.prs().get(peer).filter(|progress| {
             is_current && progress.is_paused() && progress.state != ProgressState::Snapshot
         });
-        let Some((state, paused, index)) = waiting.map(|it| (it.state, it.paused, it.next_idx - 1))
+        let Some((state, paused, index)) =
+            waiting.map(|progress| (progress.state, progress.paused, progress.next_idx - 1))
         else {
             return self.raw.step(response);
         };
@@ -114,10 +115,11 @@ impl<L: LogStore> RaftNode<L> {
             self.stall = None;
             return;
         }
-        let mut stall = self.stall.take().filter(|it| it.commit == commit).unwrap_or_else(|| {
-            let matched = raft.prs().iter().map(|(id, progress)| (*id, progress.matched));
-            Stall { commit, ticks: 0, matched: matched.collect() }
-        });
+        let mut stall =
+            self.stall.take().filter(|stall| stall.commit == commit).unwrap_or_else(|| {
+                let matched = raft.prs().iter().map(|(id, progress)| (*id, progress.matched));
+                Stall { commit, ticks: 0, matched: matched.collect() }
+            });
         stall.ticks += 1;
         // `recent_active` is complete just before `raft` checks the quorum and clears it.
         let is_due = stall.ticks >= STALL_TIMEOUTS * self.election_ticks
@@ -129,7 +131,10 @@ impl<L: LogStore> RaftNode<L> {
         let mut electors = Vec::new();
         let mut supplied = vec![raft.id];
         for (id, matched) in stall.matched.into_iter().filter(|(id, _)| *id != raft.id) {
-            let Some(progress) = raft.prs().get(id).filter(|it| it.recent_active) else { continue };
+            let Some(progress) = raft.prs().get(id).filter(|progress| progress.recent_active)
+            else {
+                continue;
+            };
             if !self.rewound.contains(&translate::id_from_raft(id)) {
                 electors.push(id);
             }

@@ -29,7 +29,9 @@ fn changes_after(store: &impl LogStore, mut index: u64) -> Result<Vec<u64>, Stor
     while index < store.last_index() {
         for entry in store.entries(index + 1, store.last_index() + 1, MAX_BATCH_BYTES)? {
             index = entry.index;
-            changes.extend((entry.kind == EntryKind::Membership).then_some(index));
+            if entry.kind == EntryKind::Membership {
+                changes.push(index);
+            }
         }
     }
     Ok(changes)

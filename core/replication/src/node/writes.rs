@@ -111,7 +111,8 @@ impl<L: LogStore> RaftNode<L> {
         send: &mut dyn FnMut(Outgoing),
     ) -> Result<(), StoreError> {
         let mut messages = ready.take_persisted_messages();
-        let mut take = |kind| messages.extract_if(.., |it| it.get_msg_type() == kind).collect();
+        let mut take =
+            |kind| messages.extract_if(.., |message| message.get_msg_type() == kind).collect();
         let acks: Vec<Message> = take(MessageType::MsgAppendResponse);
         if ready.entries().is_empty() && ready.snapshot().is_empty() {
             self.send_all(take(MessageType::MsgRequestVote), send);

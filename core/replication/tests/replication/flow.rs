@@ -31,7 +31,8 @@ fn old_heartbeat_response_does_not_confirm_a_repeated_request() {
     let heartbeats = deliver(&mut group, 1, &query.request(1));
     let heartbeat = heartbeats.iter().find(|message| message.to == 2).unwrap();
     let response = deliver(&mut group, 2, &heartbeat.bytes).remove(0);
-    let is_answered = |sent: Vec<Outgoing>| sent.iter().any(|it| query.answer(&it.bytes).is_some());
+    let is_answered =
+        |sent: Vec<Outgoing>| sent.iter().any(|reply| query.answer(&reply.bytes).is_some());
     assert!(is_answered(deliver(&mut group, 1, &response.bytes)));
     deliver(&mut group, 1, &query.request(1));
     assert!(!is_answered(deliver(&mut group, 1, &response.bytes)));
@@ -44,12 +45,20 @@ fn heartbeats_do_not_make_the_leader_send_more_entries() {
         let mut group = led_group();
         group.delayed_appends = Some(Vec::new());
         let leader = group.nodes.get_mut(&1).unwrap();
-        [2, 3].into_iter().filter(|_| is_probing).for_each(|id| leader.report_unreachable(id));
+        if is_probing {
+            leader.report_unreachable(2);
+            leader.report_unreachable(3);
+        }
         for _ in 0..200 {
             leader.propose(vec![Bytes::from(vec![1; ENTRY_BYTES])]).unwrap();
         }
         let large = |group: &Group| {
-            group.delayed_appends.iter().flatten().filter(|it| it.bytes.len() > ENTRY_BYTES).count()
+            group
+                .delayed_appends
+                .iter()
+                .flatten()
+                .filter(|append| append.bytes.len() > ENTRY_BYTES)
+                .count()
         };
         group.run_until_idle();
         let before = large(&group);
@@ -81,7 +90,8 @@ fn leader_steps_down_if_one_voter_is_down_and_two_receive_no_entries() {
     group.delayed_appends = Some(Vec::new());
     group.partitioned = Some(5);
     group.propose(1, "stuck").unwrap();
-    let append = group.delayed_appends.iter().flatten().find(|it| it.to == 2).unwrap().clone();
+    let append =
+        group.delayed_appends.iter().flatten().find(|append| append.to == 2).unwrap().clone();
     group.nodes.get_mut(&2).unwrap().step(&append.bytes).unwrap();
     group.tick(201);
     assert_ne!(group.nodes[&1].status().role, Role::Leader);

@@ -57,7 +57,9 @@ impl Group {
 
     pub(crate) fn tick(&mut self, times: usize) {
         for _ in 0..times {
-            self.nodes.values_mut().for_each(Consensus::tick);
+            for node in self.nodes.values_mut() {
+                node.tick();
+            }
             self.run_until_idle();
         }
     }
@@ -106,7 +108,8 @@ fn leader_announces_a_commit_that_no_entry_follows() {
         group.nodes.get_mut(&append.to).unwrap().step(&append.bytes).unwrap();
     }
     group.run_until_idle();
-    let notices = group.delayed_appends.unwrap().into_iter().map(|it| commit_notice(&it.bytes));
+    let notices =
+        group.delayed_appends.unwrap().into_iter().map(|append| commit_notice(&append.bytes));
     assert_eq!(notices.collect::<Vec<_>>(), [Some(2); 2]);
 }
 
@@ -406,7 +409,9 @@ fn old_copy_never_commits_an_entry_that_was_overwritten() {
         group.run_until_idle();
         group.propose(1, "kept").unwrap();
         group.partitioned = Some(1);
-        (0..uncommitted).for_each(|_| group.propose(1, "lost").unwrap());
+        for _ in 0..uncommitted {
+            group.propose(1, "lost").unwrap();
+        }
         let copy = copy_store(&group, 1);
         group.tick(60);
         let leader = group.leader().unwrap();

@@ -143,7 +143,9 @@ fn applied_membership_change_does_not_delay_the_election_after_a_restart() {
     first.propose_membership(&MembershipChange { steps, data: Bytes::new() }).unwrap();
     while first.has_ready() {
         let committed = first.advance(&mut |_| ()).unwrap().committed;
-        committed.last().into_iter().for_each(|last| first.applied(last.index));
+        if let Some(last) = committed.last() {
+            first.applied(last.index);
+        }
     }
     first.close().unwrap();
     drop(first);

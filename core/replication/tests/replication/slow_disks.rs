@@ -23,7 +23,8 @@ fn end_sync(group: &mut Group, id: NodeId) {
     let node = group.nodes.get_mut(&id).unwrap();
     let mut sent = Vec::new();
     node.store().0.lock().unwrap().background_syncs = 1;
-    node.poll_persist(&mut Context::from_waker(Waker::noop()), &mut |it| sent.push(it)).unwrap();
+    node.poll_persist(&mut Context::from_waker(Waker::noop()), &mut |message| sent.push(message))
+        .unwrap();
     for message in sent {
         group.nodes.get_mut(&message.to).unwrap().step(&message.bytes).unwrap();
     }
@@ -65,7 +66,9 @@ fn server_with_unsynced_entries_can_win_an_election() {
     group.nodes.remove(&1);
     group.tick(60);
     let leader = group.leader().unwrap();
-    [2, 3].into_iter().for_each(|id| end_sync(&mut group, id));
+    for id in [2, 3] {
+        end_sync(&mut group, id);
+    }
     assert_eq!(group.data(leader), ["unsynced"]);
 }
 
@@ -73,7 +76,9 @@ fn server_with_unsynced_entries_can_win_an_election() {
 fn simultaneous_campaigns_do_not_split_the_vote() {
     let mut group = slow_group(0);
     group.nodes.remove(&1);
-    group.nodes.values_mut().for_each(|node| node.campaign().unwrap());
+    for node in group.nodes.values_mut() {
+        node.campaign().unwrap();
+    }
     group.run_until_idle();
     assert_eq!(group.leader(), Some(2));
 }

@@ -74,7 +74,9 @@ impl StateMachine {
             return Outcome::Failed(ErrorCode::BadVersion);
         }
         self.tree.update(path, |node| {
-            (node.version, node.mzxid, node.skipped) = (1, node.czxid, 0);
+            node.version = 1;
+            node.mzxid = node.czxid;
+            node.skipped = 0;
             node.creations |= i32::MIN;
         });
         Outcome::Done(OpOutcome::Checked)

@@ -126,9 +126,13 @@ impl Quotas {
             self.oversized.by_path.range::<str, _>((Bound::Included(owner), Bound::Unbounded));
         let below = later.take_while(|(path, _)| path.starts_with(owner));
         let charges: Vec<_> = below.map(|(path, bytes)| (path.clone(), *bytes)).collect();
-        charges.iter().for_each(|(path, bytes)| self.charge_oversized(path, -bytes));
+        for (path, bytes) in &charges {
+            self.charge_oversized(path, -bytes);
+        }
         change(self);
-        charges.iter().for_each(|(path, bytes)| self.charge_oversized(path, *bytes));
+        for (path, bytes) in &charges {
+            self.charge_oversized(path, *bytes);
+        }
     }
 
     fn charge_oversized(&mut self, path: &str, bytes: i64) {
@@ -236,7 +240,7 @@ mod tests {
         let list = [Acl::open_unsafe(), vec![reader]].concat();
         let long = format!("/a/b/{:n<995}", "");
         let acl_bytes = acl::memory(&list) as i64 - 4096;
-        let [outer, inner] = ["/a", "/a/b"].map(|it| format!("/zookeeper/quota{it}{LIMITS}"));
+        let [outer, inner] = ["/a", "/a/b"].map(|path| format!("/zookeeper/quota{path}{LIMITS}"));
 
         apply(["/a", "/a/b", &long, "/zookeeper/quota/a", "/zookeeper/quota/a/b"].map(open).into());
         assert_eq!(apply(vec![open(&outer)]), [1000, 0]);

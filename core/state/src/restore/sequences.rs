@@ -60,7 +60,8 @@ impl StateMachine {
             if self.tree.get(path).is_some_and(is_behind) {
                 self.tree.update(path, |node| {
                     if live.has_wide_counter() {
-                        (node.version, node.mzxid) = (live.version, node.czxid);
+                        node.version = live.version;
+                        node.mzxid = node.czxid;
                     }
                     node.creations = live.creations;
                     skip(node, MIN_SKIP);

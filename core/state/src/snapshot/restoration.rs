@@ -159,8 +159,7 @@ impl Default for Restoration {
         // The expected counts start at -1 until the snapshot header supplies the real counts. If
         // the snapshot has no header, the -1 makes `finish` fail.
         let machine = StateMachine::empty();
-        let tree = TreeBuilder::default();
-        Restoration { machine, tree, expected: (-1, -1), stack: Vec::new() }
+        Restoration { machine, tree: TreeBuilder::default(), expected: (-1, -1), stack: Vec::new() }
     }
 }
 
@@ -174,12 +173,16 @@ impl Restoration {
                 machine.last_zxid = last_zxid;
                 self.expected = (sessions, nodes);
             }
-            Content::Sessions(sessions) => sessions.into_iter().for_each(|(id, session)| {
-                machine.sessions.open(id, session);
-            }),
+            Content::Sessions(sessions) => {
+                for (id, session) in sessions {
+                    machine.sessions.open(id, session);
+                }
+            }
             Content::Pending(next) => machine.pending = Some(next),
             Content::Nodes(nodes, acls) => {
-                acls.into_iter().for_each(|list| machine.acls.register(list));
+                for list in acls {
+                    machine.acls.register(list);
+                }
                 for (path, mut node) in nodes {
                     node.skipped = self.machine.restores.skipped(&node);
                     if !self.link(&path) {

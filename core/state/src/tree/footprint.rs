@@ -199,7 +199,8 @@ impl StateMachine {
         }
         let Ok(list) = acl::resolve(list, ids) else { return 0 };
         let address = self.acls.get(&list).map(|shared| Arc::as_ptr(shared) as usize);
-        let is_used = address.is_some_and(|it| self.tree.meter.acl_users.contains_key(&it));
+        let is_used =
+            address.is_some_and(|address| self.tree.meter.acl_users.contains_key(&address));
         if is_used { 0 } else { acl::memory(&list) as i64 }
     }
 }
@@ -244,7 +245,7 @@ mod tests {
         ) {
             let mut machine = machine();
             for ops in requests {
-                let (mut expected, growth) = (machine.footprint(), machine.growth(&ops, &[]));
+                let mut expected = machine.footprint();let growth = machine.growth(&ops, &[]);
                 if matches!(apply(&mut machine, Body::Multi(ops)), Outcome::Multi(_)) {
                     expected += growth.change;
                 }

@@ -414,7 +414,9 @@ impl History {
         self.sessions.remove(&txn.session);
         let known = self.ephemerals.remove(&txn.session).unwrap_or_default();
         let unknown = listed.into_iter().filter(|path| !known.contains(*path));
-        unknown.chain(known.iter().map(|path| &**path)).for_each(|path| self.delete(txn, path));
+        for path in unknown.chain(known.iter().map(|path| &**path)) {
+            self.delete(txn, path);
+        }
         Ok(rest)
     }
 
@@ -446,7 +448,9 @@ impl History {
         let renumbered: Vec<_> = self.renumbered_sessions().into_iter().map(owned).collect();
         // ZooKeeper's digest covers the original IDs, so it is verified first.
         let mut adopted = self.into_verified_state(allows_fuzzy)?;
-        renumbered.iter().for_each(|(id, paths)| renumber_session(&mut adopted.state, *id, paths));
+        for (id, paths) in &renumbered {
+            renumber_session(&mut adopted.state, *id, paths);
+        }
         Ok(adopted)
     }
 
@@ -494,9 +498,9 @@ impl History {
             open_session(&mut machine, *id, *timeout_ms);
         }
         let owners = ephemerals.iter().filter(|(_, paths)| !paths.is_empty()).map(|(id, _)| *id);
-        owners.filter(|id| is_session_owner(*id) && !sessions.contains_key(id)).for_each(|id| {
+        for id in owners.filter(|id| is_session_owner(*id) && !sessions.contains_key(id)) {
             open_session(&mut machine, id, ORPHANED_SESSION_TIMEOUT_MS);
-        });
+        }
         // Recompute quota usage, because ZooKeeper servers track it locally and never log it.
         let quotas: Vec<_> = machine.quotas().map(|quota| quota.path).collect();
         for path in quotas {

@@ -32,7 +32,9 @@ impl Directories<'_> {
     pub fn verify_access(self) -> Result<()> {
         for dir in self.all() {
             let Err(error) = self.fs.list(&dir) else { continue };
-            if let Some(displaced) = error.get_ref().and_then(|it| it.downcast_ref::<Displaced>()) {
+            if let Some(displaced) =
+                error.get_ref().and_then(|inner| inner.downcast_ref::<Displaced>())
+            {
                 return Err(Error::unsuitable(self.data_dir, format!("is unusable: {displaced}")));
             }
             if error.kind() == io::ErrorKind::PermissionDenied {
@@ -74,7 +76,8 @@ impl Directories<'_> {
 
     /// Returns the status of every file with data, so that the caller can notice a change.
     pub fn survey(self) -> BTreeMap<PathBuf, FileStatus> {
-        let status = |(path, _): (PathBuf, String)| self.fs.status(&path).ok().map(|it| (path, it));
+        let status =
+            |(path, _): (PathBuf, String)| self.fs.status(&path).ok().map(|status| (path, status));
         self.files().into_iter().filter_map(status).collect()
     }
 
@@ -89,7 +92,9 @@ impl Directories<'_> {
         let mut files = Vec::new();
         for dir in self.all() {
             let names = self.fs.list(&dir).unwrap_or_default().into_iter();
-            files.extend(names.filter(|it| is_data_file(it)).map(|name| (dir.join(&name), name)));
+            files.extend(
+                names.filter(|name| is_data_file(name)).map(|name| (dir.join(&name), name)),
+            );
         }
         files
     }

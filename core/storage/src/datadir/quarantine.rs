@@ -56,7 +56,9 @@ impl Quarantine {
             if delete_files(fs, &dir) {
                 tracing::info!("deleted the files of an earlier repair in {}", dir.display());
             }
-            layout(&dir).iter().rev().for_each(|dir| _ = fs.discard(dir));
+            for dir in layout(&dir).iter().rev() {
+                let _ = fs.discard(dir);
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Claims a damaged data directory, and replaces its files.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::purpose::{self, Purpose, VOTE_REGISTER};
 use super::volume::Volume;
@@ -103,10 +103,15 @@ impl DataDir {
         let log_dir = log_dir.clone();
         let myid = read_text(&**fs, &path.join(MYID_FILE)).ok();
         let has_lock_file = fs.list(path).is_ok_and(|names| names.contains(&LOCK_FILE.into()));
-        let fs = fs.clone();
-        let path = path.clone();
-        let new_lock = Arc::default();
-        Upkeep { fs, path, identity, log_dir, myid, has_lock_file, new_lock }
+        Upkeep {
+            fs: fs.clone(),
+            path: path.clone(),
+            identity,
+            log_dir,
+            myid,
+            has_lock_file,
+            new_lock: Arc::default(),
+        }
     }
 }
 
@@ -265,8 +270,9 @@ impl Upkeep {
     fn deleted_files(&self) -> Result<Vec<&'static str>> {
         let names = self.fs.list(&self.path).context("list", &self.path)?;
         let files = [(LOCK_FILE, self.has_lock_file), (MYID_FILE, self.myid.is_some())];
-        let is_missing = |name| !names.iter().any(|it| it == name);
-        Ok(files.into_iter().filter(|it| it.1 && is_missing(it.0)).map(|it| it.0).collect())
+        let is_missing = |name| !names.iter().any(|present| present == name);
+        let missing = files.into_iter().filter(|(name, existed)| *existed && is_missing(*name));
+        Ok(missing.map(|(name, _)| name).collect())
     }
 
     /// Returns `true` if `myid` has changed since startup and holds no ID. Another ID is not
@@ -323,7 +329,7 @@ impl Upkeep {
     pub fn rewrite_identity(&self, quarantine: &mut Quarantine) -> Result<()> {
         if self.deleted_files()?.contains(&LOCK_FILE) {
             let lock = lock(&*self.fs, &self.path)?;
-            *self.new_lock.lock().unwrap_or_else(PoisonError::into_inner) = Some(lock);
+            *pinfold_system::internal::lock(&self.new_lock) = Some(lock);
         }
         if let Some(id) = self.myid.as_ref().filter(|_| self.has_lost_myid()) {
             quarantine.copy(MYID_FILE)?;

@@ -158,7 +158,8 @@ impl Volume {
         let Guard { fs, path: root, .. } = &*self.0;
         let existing = path.ancestors().find_map(|path| fs.status(path).ok());
         self.verify().is_ok()
-            && existing.is_some_and(|it| quarantine::delete_oldest_files(&**fs, root, it.device))
+            && existing
+                .is_some_and(|status| quarantine::delete_oldest_files(&**fs, root, status.device))
     }
 
     fn file(&self, path: &Path, inner: Box<dyn File>) -> Box<dyn File> {

@@ -86,7 +86,9 @@ impl Inspection {
         };
         let starts_in_time = |number: &u64| first_of(number).is_some_and(|first| first <= next);
         match numbers.iter().rposition(starts_in_time) {
-            Some(start) => drop(numbers.drain(..start)),
+            Some(start) => {
+                numbers.drain(..start);
+            }
             None if base.is_none() => next = numbers.first().and_then(first_of).unwrap_or(next),
             None => {}
         }

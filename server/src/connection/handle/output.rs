@@ -390,8 +390,7 @@ mod tests {
     async fn unwritten_output_is_left_to_the_task_in_order() {
         let connection = connection();
         let (server_end, mut client_end) = duplex(4);
-        let controls = Arc::default();
-        connection.open_output(Sink { socket: Box::new(server_end), controls });
+        connection.open_output(Sink { socket: Box::new(server_end), controls: Arc::default() });
         connection.append_event(b"ab");
         connection.flush();
         assert!(connection.take_output().is_none(), "the event should have been sent inline");

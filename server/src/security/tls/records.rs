@@ -59,7 +59,8 @@ impl AsyncWrite for RecordPerFrame {
         for _ in 0..MAX_FRAMES {
             if *remaining == 0 {
                 let length = |prefix: &[u8; 4]| u32::from_be_bytes(*prefix).saturating_add(4);
-                *remaining = rest.first_chunk().map_or(rest.len(), |it| length(it) as usize);
+                *remaining =
+                    rest.first_chunk().map_or(rest.len(), |header| length(header) as usize);
             }
             // Each call encrypts its bytes at once. It accepts none if the send buffer is full.
             let count = writer.write(&rest[..rest.len().min(*remaining)])?;

@@ -116,7 +116,7 @@ impl<T: Clone> Reloading<T> {
     pub(super) fn expiries(&self) -> Vec<Duration> {
         self.get();
         let versions = lock(&self.versions);
-        versions.current.periods.iter().map(|it| it.not_after.to_unix_duration()).collect()
+        versions.current.periods.iter().map(|period| period.not_after.to_unix_duration()).collect()
     }
 
     fn get_at(&self, now: Duration) -> T {

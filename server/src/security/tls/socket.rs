@@ -44,7 +44,9 @@ impl AsyncWrite for TlsSocket {
         }
         ready!(self.0.poll_write_ready(context))?;
         let mut joined = Vec::with_capacity(records.iter().map(|record| record.len()).sum());
-        records.iter().for_each(|record| joined.extend_from_slice(record));
+        for record in records {
+            joined.extend_from_slice(record);
+        }
         self.poll_write(context, &joined)
     }
 

@@ -54,9 +54,13 @@ pub(super) fn issuers(trusted: &[CertificateDer<'_>]) -> Vec<DistinguishedName> 
     for certificate in trusted {
         let Some(facts) = CertificateFacts::read(certificate) else { continue };
         let is_authority = is_authority(certificate);
-        names.extend(is_authority.then_some(facts.subject));
+        if is_authority {
+            names.insert(facts.subject);
+        }
         // A version 1 certificate does not show whether it belongs to an authority or a client.
-        names.extend((!is_authority || facts.is_version_1).then_some(facts.issuer));
+        if !is_authority || facts.is_version_1 {
+            names.insert(facts.issuer);
+        }
     }
     if names.iter().map(|name| 2 + name.len()).sum::<usize>() > MAX_BYTES {
         names.clear();

@@ -9,7 +9,11 @@ use super::repair::{ensemble, wait_until};
 
 /// Returns the `server.N` lines of the first server's configuration.
 fn lines(ensemble: &Ensemble) -> Vec<String> {
-    ensemble.texts[0].lines().filter(|it| it.starts_with("server.")).map(str::to_owned).collect()
+    ensemble.texts[0]
+        .lines()
+        .filter(|line| line.starts_with("server."))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn wait_for_members(ensemble: &Ensemble, index: usize) {
@@ -23,10 +27,12 @@ fn wait_for_members(ensemble: &Ensemble, index: usize) {
 fn copies_form_their_own_ensemble_and_never_contact_the_original() {
     for settings in ["reconfigEnabled=false\n", "reconfigEnabled=true\n"] {
         let (mut original, _) = ensemble(settings);
-        (0..3).for_each(|index| original.stop(index));
+        for index in 0..3 {
+            original.stop(index);
+        }
         let listen = |line: &String| {
             let listener = TcpListener::bind(line.split_once(":0:").unwrap().0[9..].to_owned());
-            listener.and_then(|it| it.set_nonblocking(true).map(|()| it)).unwrap()
+            listener.and_then(|listener| listener.set_nonblocking(true).map(|()| listener)).unwrap()
         };
         let peer_ports: Vec<_> = lines(&original).iter().map(listen).collect();
         let mut copy = Ensemble::prepared(3, 0, settings);
@@ -36,12 +42,18 @@ fn copies_form_their_own_ensemble_and_never_contact_the_original() {
         }
 
         // Each copy looks for a peer that is not running yet.
-        (0..2).for_each(|index| copy.start(index));
+        for index in 0..2 {
+            copy.start(index);
+        }
         wait_for_members(&copy, 0);
         copy.start(2);
         wait_for_members(&copy, 2);
-        (0..3).for_each(|index| copy.stop(index));
-        (0..2).for_each(|index| copy.start(index));
+        for index in 0..3 {
+            copy.stop(index);
+        }
+        for index in 0..2 {
+            copy.start(index);
+        }
         copy.connect(0).stat("/kept");
         assert!(peer_ports.iter().all(|port| port.accept().is_err()), "{settings}");
     }
@@ -66,7 +78,9 @@ fn all_addresses_can_change_in_a_rolling_restart() {
             *text = text.replace(&old, &new.join("\n"));
             fs::write(file(index), text).unwrap();
         }
-        (0..3).for_each(|index| restart(&mut ensemble, index));
+        for index in 0..3 {
+            restart(&mut ensemble, index);
+        }
     }
     wait_for_members(&ensemble, 0);
 }

@@ -192,8 +192,12 @@ fn copy_from_before_the_ensemble_formed_follows_the_leader() {
     let mut ensemble = Ensemble::prepared(3, 0, ALL_WORDS);
     let state = old_state(free_port(), 4000);
     restore_like_10b8943(ensemble.folders[0].path(), &state);
-    (0..3).for_each(|index| ensemble.start(index));
-    (0..3).for_each(|index| drop(ensemble.connect(index).create(&format!("/n{index}"), "")));
+    for index in 0..3 {
+        ensemble.start(index);
+    }
+    for index in 0..3 {
+        ensemble.connect(index).create(&format!("/n{index}"), "");
+    }
     let three = ["synced_followers\t2"];
     wait_until("all are in sync", || has_metrics(&ensemble, ensemble.leader(), &three));
     ensemble.stop(0);
@@ -228,10 +232,16 @@ fn empty_majority_waits_for_the_last_voter_if_all_are_needed() {
     let mut ensemble = Ensemble::with(3, &settings);
     ensemble.connect(2).create("/kept", "");
     let addresses = [ensemble.address(0), ensemble.address(1)];
-    (0..3).for_each(|index| ensemble.stop(index));
-    (0..2).for_each(|index| wipe(ensemble.folders[index].path()));
+    for index in 0..3 {
+        ensemble.stop(index);
+    }
+    for index in 0..2 {
+        wipe(ensemble.folders[index].path());
+    }
     let empty = [ensemble.begin(0), ensemble.begin(1)];
-    wait_until("both listen", || addresses.iter().all(|it| TcpStream::connect(it).is_ok()));
+    wait_until("both listen", || {
+        addresses.iter().all(|address| TcpStream::connect(address).is_ok())
+    });
     // No event marks the absence of a bootstrap, so outlast the grace period of one second.
     sleep(Duration::from_secs(2));
     assert!(empty.iter().all(|start| !start.is_finished()));
@@ -258,7 +268,9 @@ fn state_with_old_queue() -> StateMachine {
         state.apply(&Entry::internal(1, SESSION, Body::Request(create)));
     }
     // Each call uses half of the remaining numbers.
-    (0..20).for_each(|_| state.skip_sequences(i32::MAX));
+    for _ in 0..20 {
+        state.skip_sequences(i32::MAX);
+    }
     state
 }
 
@@ -266,7 +278,9 @@ fn state_with_old_queue() -> StateMachine {
 fn queue_counter_is_widened_once_every_member_has_announced_support() {
     let mut ensemble = Ensemble::prepared(3, 0, "tickTime=100\n");
     adopt(claim(ensemble.folders[0].path()), 1, &state_with_old_queue()).unwrap();
-    (0..2).for_each(|index| ensemble.start(index));
+    for index in 0..2 {
+        ensemble.start(index);
+    }
     let mut client = ensemble.connect(0);
     // No event marks the absence of an entry, so outlast several checks.
     sleep(Duration::from_millis(500));

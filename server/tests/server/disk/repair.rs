@@ -97,7 +97,11 @@ fn member_repairs_each_kind_of_file_at_startup() {
         |dir| flip(&dir.join("pinfold.id"), "Pinfold data directory\nformat ".len() as u64),
         |dir| fs::remove_file(dir.join("pinfold.id")).unwrap(),
         // A crash has interrupted a repair.
-        |dir| ["pinfold.id", SEGMENT].iter().for_each(|it| fs::remove_file(dir.join(it)).unwrap()),
+        |dir| {
+            for name in ["pinfold.id", SEGMENT] {
+                fs::remove_file(dir.join(name)).unwrap();
+            }
+        },
     ];
     let (mut ensemble, [_, follower, _]) = ensemble("");
     let dir = ensemble.folders[follower].path().to_owned();
@@ -187,7 +191,9 @@ fn running_server_rewrites_deleted_files_from_memory() {
     server.crash();
     server.restart().unwrap();
     let mut client = RawClient::connect(&server.address());
-    ["/before", "/during", "/after"].iter().for_each(|path| _ = client.stat(path));
+    for path in ["/before", "/during", "/after"] {
+        client.stat(path);
+    }
 }
 
 #[test]
@@ -207,7 +213,9 @@ fn server_keeps_the_last_copy_in_memory_until_the_disk_has_room() {
     server.crash();
     server.restart().unwrap();
     let mut client = RawClient::connect(&server.address());
-    ["/kept", "/after"].iter().for_each(|path| _ = client.stat(path));
+    for path in ["/kept", "/after"] {
+        client.stat(path);
+    }
 }
 
 #[test]
@@ -239,7 +247,9 @@ fn leader_with_a_damaged_record_brings_a_follower_up_to_date() {
     ensemble.stop(behind);
     let mut client = ensemble.connect(leader);
     // Write more than the leader caches for its followers.
-    (0..12).for_each(|_| _ = client.set("/kept", &"w".repeat(1_000_000)));
+    for _ in 0..12 {
+        client.set("/kept", &"w".repeat(1_000_000));
+    }
     let dir = ensemble.folders[leader].path().to_owned();
     flip(&dir.join(SEGMENT), 500_000);
     ensemble.start(behind);

@@ -33,7 +33,7 @@ fn running_server_stops_and_changes_nothing_if_a_directory_is_replaced() {
     for name in ["data", "logs"] {
         for replacement in ["other", "empty"] {
             let root = tempfile::tempdir().unwrap();
-            let [own, other, empty] = ["own", "other", "empty"].map(|it| root.path().join(it));
+            let [own, other, empty] = ["own", "other", "empty"].map(|name| root.path().join(name));
             let start = |dir: &Path| builder(&dir.join("data"), &dir.join("logs")).start().unwrap();
             write(start(&other), "/other");
             fs::create_dir_all(empty.join(name)).unwrap();
@@ -63,7 +63,7 @@ fn running_server_stops_and_changes_nothing_if_a_directory_is_replaced() {
 fn running_server_rewrites_a_deleted_directory_from_memory() {
     for (name, is_recreated) in [("logs", false), ("logs", true), ("data", false), ("data", true)] {
         let root = tempfile::tempdir().unwrap();
-        let [data, logs, path] = ["data", "logs", name].map(|it| root.path().join(it));
+        let [data, logs, path] = ["data", "logs", name].map(|name| root.path().join(name));
         let server = builder(&data, &logs).start().unwrap();
         RawClient::connect(&server.address()).create("/kept", "");
 
@@ -75,9 +75,11 @@ fn running_server_rewrites_a_deleted_directory_from_memory() {
         let files = [data.join("pinfold.id"), data.join("snapshots")];
         let has_segment = || {
             let mut files = fs::read_dir(logs.join("log")).into_iter().flatten().flatten();
-            files.any(|file| file.path().extension().is_some_and(|it| it == "log"))
+            files.any(|file| file.path().extension().is_some_and(|extension| extension == "log"))
         };
-        wait_until("the files are back", || files.iter().all(|it| it.exists()) && has_segment());
+        wait_until("the files are back", || {
+            files.iter().all(|file| file.exists()) && has_segment()
+        });
         write(server, "/later");
         let server = builder(&data, &logs).start().unwrap();
         let mut client = RawClient::connect(&server.address());
@@ -98,7 +100,8 @@ fn running_server_leaves_copied_files_alone_and_keeps_its_state() {
         RawClient::connect(&server.address()).create("/kept", "");
 
         // Each file is replaced as a whole, and the identity and the register come first.
-        let (log, small): (Vec<_>, Vec<_>) = copy.iter().partition(|it| it.0.ends_with(SEGMENT));
+        let (log, small): (Vec<_>, Vec<_>) =
+            copy.iter().partition(|(path, _)| path.ends_with(SEGMENT));
         for (path, bytes) in small.into_iter().chain(log) {
             let temporary = dir.path().join(".copy");
             fs::write(&temporary, bytes)
@@ -110,8 +113,10 @@ fn running_server_leaves_copied_files_alone_and_keeps_its_state() {
 
         // The server cannot repair anything until the register is gone.
         let (register, rest): (Vec<_>, Vec<_>) =
-            copy.keys().partition(|it| it.ends_with("consensus"));
-        rest.into_iter().chain(register).for_each(|path| fs::remove_file(target(path)).unwrap());
+            copy.keys().partition(|path| path.ends_with("consensus"));
+        for path in rest.into_iter().chain(register) {
+            fs::remove_file(target(path)).unwrap();
+        }
         wait_until("the server serves again", || is_serving(&server.address()));
         server.crash();
         server.restart().unwrap();
@@ -149,7 +154,9 @@ fn member_that_waits_for_a_repair_notices_that_its_files_are_back() {
     let (mut ensemble, _) = ensemble("");
     let segment = ensemble.folders[0].path().join(SEGMENT);
     let address = ensemble.address(0);
-    (0..3).for_each(|index| ensemble.stop(index));
+    for index in 0..3 {
+        ensemble.stop(index);
+    }
     let intact = fs::read(&segment).unwrap();
     truncate(&segment, 700);
     let config = ensemble.config(0);
@@ -163,7 +170,9 @@ fn member_that_waits_for_a_repair_notices_that_its_files_are_back() {
     wait_until("the server stops waiting", || starting.is_finished());
     let error = starting.join().unwrap().unwrap_err().to_string();
     assert!(error.contains("have changed while this server waited"), "{error}");
-    (0..2).for_each(|index| ensemble.start(index));
+    for index in 0..2 {
+        ensemble.start(index);
+    }
     ensemble.connect(0).stat("/kept");
 }
 

@@ -113,7 +113,9 @@ fn write_that_takes_longer_than_an_election_timeout_commits_in_its_term() {
     let mut client = relayed.ensemble.open(relayed.leader, &handshake(60_000));
     client.create("/value", "");
     let epoch = client.stat("/value").czxid >> 32;
-    relayed.links.values().for_each(|relay| relay.set_rate(Some(100_000)));
+    for relay in relayed.links.values() {
+        relay.set_rate(Some(100_000));
+    }
     assert_eq!(client.set("/value", &"x".repeat(300_000)).mzxid >> 32, epoch);
 }
 
@@ -133,7 +135,9 @@ fn small_write_does_not_wait_for_all_forwarded_bulk_writes() {
     other.create("/small", "");
     assert!(other.stat("/bulk").version < WRITES);
     relayed.uplink().set_rate(None);
-    (1..WRITES).for_each(|_| assert_eq!(bulk.reply().unwrap().err, 0));
+    for _ in 1..WRITES {
+        assert_eq!(bulk.reply().unwrap().err, 0);
+    }
     assert_eq!(bulk.stat("/bulk").version, WRITES);
 }
 
