@@ -234,7 +234,7 @@ fn assemble(
     }
     let (state, term) = opened.snapshot.transpose()?.unwrap_or_else(|| (StateMachine::new(), 0));
     *shared.state_mut() = state;
-    tokio::spawn(opened.log.keep_mark_current());
+    tokio::spawn(opened.log.keep_synced_file_current());
     let consensus = start_consensus(&shared, opened.log)?;
     let cluster = cluster_info.cluster;
     let connector = &acceptor.connector;

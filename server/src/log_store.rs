@@ -1,16 +1,16 @@
 //! Implements the consensus [`LogStore`] on top of `pinfold_storage`.
 //!
 //! The store consists of the log, the snapshots, a register that holds the term, the vote and the
-//! membership, and a mark that shows how much of the log is synced.
+//! membership, and a sync mark that shows how much of the log is synced.
 
 mod adoption;
 mod cluster_info;
 mod damage;
-mod mark;
 mod rewrite;
 mod scrub;
 mod startup;
 mod sync_times;
+mod synced_file;
 
 use std::fmt;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub struct DiskLog {
     log: Log,
     snapshots: SnapshotStore,
     register: Register,
-    mark: Arc<SyncMark>,
+    synced_file: Arc<SyncMark>,
     upkeep: Upkeep,
     scrubber: Scrubber,
     suspects: Suspects,
@@ -145,7 +145,7 @@ impl DiskLog {
             // while we still report to new servers that no election has taken place.
             self.has_seen_election.store(saved.has_seen_election(), Ordering::SeqCst);
             let HardState { term, vote, .. } = saved.hard_state;
-            self.mark.save_vote(term, vote).map_err(StoreError::new)?;
+            self.synced_file.save_vote(term, vote).map_err(StoreError::new)?;
             let stored = saved.encode();
             self.register.write(&stored).map_err(StoreError::new)?;
             self.saved = saved;
@@ -332,7 +332,7 @@ impl LogStore for DiskLog {
     }
 
     fn close(&mut self) -> Result<(), StoreError> {
-        self.mark.flush().map_err(classify)
+        self.synced_file.flush().map_err(classify)
     }
 
     fn max_entry_size(&self) -> usize {

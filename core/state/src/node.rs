@@ -18,7 +18,7 @@ pub const CONTAINER_OWNER: i64 = i64::MIN;
 /// Callers must compare all 24 bits, because the first byte (`0xff`) is ambiguous. A session ID
 /// from server 255 starts with the same byte. The next 16 bits of a session ID hold part of a
 /// timestamp, and only those bits distinguish the ID from the marker.
-const TTL_MARK: u64 = 0xff00_0000_0000_0000;
+const TTL_TAG: u64 = 0xff00_0000_0000_0000;
 /// The maximum TTL, in milliseconds.
 pub const TTL_MAX_MS: i64 = (1 << 40) - 1;
 
@@ -43,7 +43,7 @@ impl Owner {
             Owner::None => 0,
             Owner::Session(id) => id,
             Owner::Container => CONTAINER_OWNER,
-            Owner::Ttl(ms) => TTL_MARK as i64 | ms,
+            Owner::Ttl(ms) => TTL_TAG as i64 | ms,
         }
     }
 
@@ -53,7 +53,7 @@ impl Owner {
             Owner::None
         } else if stored == CONTAINER_OWNER {
             Owner::Container
-        } else if stored & !TTL_MAX_MS == TTL_MARK as i64 {
+        } else if stored & !TTL_MAX_MS == TTL_TAG as i64 {
             Owner::Ttl(stored & TTL_MAX_MS)
         } else {
             Owner::Session(stored)

@@ -31,7 +31,7 @@ use record::Skip;
 
 /// The bytes that end a prepared snapshot. They follow the count of skipped sequence numbers, which
 /// follows the last section of ZooKeeper's format. Earlier releases ignore both.
-const SKIP_MARK: &[u8] = b"skipped";
+const SKIP_SUFFIX: &[u8] = b"skipped";
 
 /// The timeout that [`prepare_restore`] writes for every session, in milliseconds.
 ///
@@ -145,7 +145,7 @@ pub fn prepare_restore(image: &[u8], live: &Snapshot, wall_ms: i64) -> Result<Ve
     let skipped = state.skip_sequences_of(live, wall_ms);
     let mut prepared = Vec::with_capacity(image.len());
     write_snapshot(&state.snapshot(), &mut prepared).map_err(|error| error.to_string())?;
-    prepared.extend([&skipped.to_be_bytes(), SKIP_MARK].concat());
+    prepared.extend([&skipped.to_be_bytes(), SKIP_SUFFIX].concat());
     Ok(prepared)
 }
 
@@ -206,7 +206,7 @@ impl StateMachine {
         // The snapshot may come from anywhere, so no earlier zxid identifies a part of this state.
         state.lost_zxids = 1..write.zxid;
         state.restores.discarded = std::mem::take(&mut self.restores.discarded);
-        if let Some(count) = snapshot.strip_suffix(SKIP_MARK).and_then(|rest| rest.last_chunk()) {
+        if let Some(count) = snapshot.strip_suffix(SKIP_SUFFIX).and_then(|rest| rest.last_chunk()) {
             state.hide_skip(Skip { zxid: write.zxid, count: i32::from_be_bytes(*count) });
         }
         let before = self.snapshot();
@@ -317,7 +317,7 @@ mod tests {
         let [(mut current, image), (mut earlier, _)] = [1, 1].map(with_sessions);
         let stat = current.node_at("/").unwrap().stat();
         let prepared = prepare_restore(&image, &current.snapshot(), WALL_MS).unwrap();
-        let known = prepared[..prepared.len() - SKIP_MARK.len() - 4].to_vec();
+        let known = prepared[..prepared.len() - SKIP_SUFFIX.len() - 4].to_vec();
         apply(&mut earlier, 0, Body::Restore(known.into()));
         apply(&mut current, 0, Body::Restore(prepared.into()));
         assert_eq!(current.digest(), earlier.digest());

@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{FileSystem, Lock};
-use crate::mark::{MARK_FILE, Marked, SyncMark};
 use crate::segment::Segment;
+use crate::synced_file::{Marked, SYNCED_FILE, SyncMark};
 use crate::{Log, LogOptions, Register, SnapshotId, SnapshotStore};
 pub(crate) use log_location::LOG_SUBDIR;
 pub use obstacle::Directories;
@@ -352,7 +352,7 @@ impl Claim {
 
 /// Returns `true` if a file with this name holds a part of a server's data.
 fn is_data_file(name: &str) -> bool {
-    [IDENTITY_FILE, purpose::VOTE_REGISTER, MARK_FILE].contains(&name)
+    [IDENTITY_FILE, purpose::VOTE_REGISTER, SYNCED_FILE].contains(&name)
         || Segment::parse_number(name).is_some()
         || SnapshotId::parse(name).is_some()
 }
@@ -361,7 +361,7 @@ fn is_data_file(name: &str) -> bool {
 fn is_expected_file(name: &str) -> bool {
     // An interrupted initialization can leave these files and directories behind without an
     // identity file. A sync mark means nothing without the log that it describes.
-    let leftovers = [LOCK_FILE, LOG_SUBDIR, SNAPSHOTS_SUBDIR, IDENTITY_TEMP_FILE, MARK_FILE];
+    let leftovers = [LOCK_FILE, LOG_SUBDIR, SNAPSHOTS_SUBDIR, IDENTITY_TEMP_FILE, SYNCED_FILE];
     // Operators often keep configuration files (`zoo.cfg`, `zoo.cfg.dynamic.100000000`), TLS key
     // stores and the output of start scripts next to the data.
     let known_names = ["lost+found", MYID_FILE, "initialize", "join"];

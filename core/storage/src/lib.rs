@@ -24,12 +24,12 @@ mod faulty;
 mod filesystem;
 mod inspection;
 mod log;
-mod mark;
 mod record;
 mod recovery;
 mod register;
 mod segment;
 mod snapshot;
+mod synced_file;
 mod syncer;
 
 pub use backup::{Backup, BackupOutcome, BackupReport, back_up};
@@ -48,8 +48,6 @@ pub use inspection::{
 #[doc(hidden)] // Only exported for the server.
 pub use log::LogCheck;
 pub use log::{Log, LogOptions};
-#[doc(hidden)] // Only exported for the server.
-pub use mark::{Marked, SyncMark};
 pub use record::{MAX_RECORD_DATA, Record};
 pub use register::Register;
 #[doc(hidden)] // Only exported for the server.
@@ -57,3 +55,5 @@ pub use snapshot::SnapshotPin;
 pub use snapshot::{
     KEPT_SNAPSHOTS, MAX_BLOCK, SnapshotId, SnapshotReader, SnapshotStore, SnapshotWriter,
 };
+#[doc(hidden)] // Only exported for the server.
+pub use synced_file::{Marked, SyncMark};

@@ -16,10 +16,10 @@ use bytes::BytesMut;
 
 use crate::error::{Context, Error, Result};
 use crate::filesystem::FileSystem;
-use crate::mark::{Marked, SyncMark};
 use crate::record::{self, MAX_RECORD_DATA, Record};
 use crate::recovery;
-use crate::segment::{END_MARK, HEADER, Segment, Spare};
+use crate::segment::{HEADER, Segment, Spare, TERMINATOR};
+use crate::synced_file::{Marked, SyncMark};
 pub use check::LogCheck;
 
 /// Maximum number of purged segment files that are kept for reuse.
@@ -87,7 +87,7 @@ pub struct Log {
     syncing: Option<(u32, u64)>,
     // The data directory that the log belongs to, and its sync mark once the server has opened it.
     pub(crate) data_dir: Option<PathBuf>,
-    mark: Option<Arc<SyncMark>>,
+    synced_file: Option<Arc<SyncMark>>,
     buffer: BytesMut,
     is_poisoned: bool,
 }
@@ -133,7 +133,7 @@ impl Log {
             durable: HEADER,
             syncing: None,
             data_dir: None,
-            mark: None,
+            synced_file: None,
             buffer: BytesMut::new(),
             is_poisoned: false,
         };
@@ -147,7 +147,7 @@ impl Log {
     /// Makes every later sync advance `mark`.
     #[doc(hidden)]
     pub fn set_mark(&mut self, mark: Arc<SyncMark>) {
-        self.mark = Some(mark);
+        self.synced_file = Some(mark);
     }
 
     /// Returns the index of the first record. If the log is empty, returns the index that the next
@@ -225,8 +225,8 @@ impl Log {
         let synced = ready!(segment.file.poll_sync(context)).context("sync", &segment.path);
         let elapsed = self.poison_on_error(|_| synced)?;
         self.set_durable(end);
-        if let Some(mark) = &self.mark {
-            mark.advance(index);
+        if let Some(synced_file) = &self.synced_file {
+            synced_file.advance(index);
         }
         Poll::Ready(Ok(elapsed))
     }
@@ -241,8 +241,8 @@ impl Log {
     pub fn sync(&mut self) -> Result<Duration> {
         self.check_not_poisoned()?;
         let elapsed = self.poison_on_error(Self::sync_last)?;
-        if let Some(mark) = &self.mark {
-            mark.advance(self.last_index());
+        if let Some(synced_file) = &self.synced_file {
+            synced_file.advance(self.last_index());
         }
         Ok(elapsed)
     }
@@ -298,7 +298,7 @@ impl Log {
             return Ok(());
         }
         self.poison_on_error(|log| {
-            log.lower_mark(index)?;
+            log.lower_synced_index(index)?;
             log.truncate_segments_after(index)
         })
     }
@@ -339,7 +339,7 @@ impl Log {
         self.check_not_poisoned()?;
         self.poison_on_error(|log| {
             // A crash can leave any prefix of the old log.
-            log.lower_mark(0)?;
+            log.lower_synced_index(0)?;
             let number = log.segments.last().map_or(0, |segment| segment.number);
             // Remove the newest segment first, so that a crash leaves a valid prefix of the log.
             while let Some(segment) = log.segments.pop() {
@@ -359,15 +359,15 @@ impl Log {
 
     /// Durably limits the sync mark to `index`, so that removing the later records does not look
     /// like damage.
-    fn lower_mark(&self, index: u64) -> Result<()> {
-        if let Some(mark) = &self.mark {
-            return mark.lower(index);
+    fn lower_synced_index(&self, index: u64) -> Result<()> {
+        if let Some(synced_file) = &self.synced_file {
+            return synced_file.lower(index);
         }
         if let Some(dir) = &self.data_dir
-            && let Ok(marked) = Marked::read(&*self.fs, dir)
-            && marked.synced > index
+            && let Ok(recorded) = Marked::read(&*self.fs, dir)
+            && recorded.synced > index
         {
-            SyncMark::open(Arc::clone(&self.fs), dir, Marked { synced: index, ..marked })?;
+            SyncMark::open(Arc::clone(&self.fs), dir, Marked { synced: index, ..recorded })?;
         }
         Ok(())
     }
@@ -384,7 +384,7 @@ impl Log {
 
     fn write(&mut self, records: &[Record]) -> Result<()> {
         let size: usize = records.iter().map(Record::size).sum();
-        self.buffer.reserve(size.min(self.options.segment_bytes as usize) + END_MARK.len());
+        self.buffer.reserve(size.min(self.options.segment_bytes as usize) + TERMINATOR.len());
         for record in records {
             let segment = self.last_segment();
             let used = segment.end as usize + self.buffer.len();
@@ -421,7 +421,7 @@ impl Log {
         }
         let mut buffer = std::mem::take(&mut self.buffer);
         let written = buffer.len() as u32;
-        buffer.extend_from_slice(&END_MARK);
+        buffer.extend_from_slice(&TERMINATOR);
         let preallocation = u64::from(self.options.room_bytes);
         let limit = self.options.segment_bytes;
         let segment = self.last_segment();

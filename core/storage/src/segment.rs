@@ -19,7 +19,7 @@ pub(crate) const HEADER: u32 = 64;
 ///
 /// The rest of the file contains either zeros or, if the file was reused, stale data from an
 /// earlier segment.
-pub(crate) const END_MARK: [u8; 8] = [0; 8];
+pub(crate) const TERMINATOR: [u8; 8] = [0; 8];
 
 /// A preallocated file that can become a segment. The file has a temporary name, and recovery
 /// deletes all temporary files at startup.
@@ -35,7 +35,7 @@ impl Spare {
     pub(crate) fn new(fs: &dyn FileSystem, dir: &Path, number: u64, size: u64) -> Result<Self> {
         let path = dir.join(temporary_name(number));
         let file = fs.create(&path).context("create", &path)?;
-        let allocated = size.max((HEADER as usize + END_MARK.len()) as u64);
+        let allocated = size.max((HEADER as usize + TERMINATOR.len()) as u64);
         file.allocate(allocated).context("allocate space for", &path)?;
         Ok(Self { path, file, allocated })
     }
@@ -84,7 +84,7 @@ impl Segment {
         let Spare { path: temporary, file, allocated } = spare;
         let path = dir.join(Self::name(number));
         let mut prefix = header(cluster, number, first).to_vec();
-        prefix.extend_from_slice(&END_MARK);
+        prefix.extend_from_slice(&TERMINATOR);
         file.write_at(&prefix, 0).context("write", &temporary)?;
         file.sync().context("sync", &temporary)?;
         fs.rename(&temporary, &path).context("rename", &temporary)?;
@@ -226,7 +226,7 @@ impl Segment {
     /// cleanly closed segment. `bytes` must contain the entire file.
     pub(crate) fn has_clean_end(&self, bytes: &Bytes) -> bool {
         let rest = &bytes[self.end as usize..];
-        rest.starts_with(&END_MARK) || rest.iter().all(|byte| *byte == 0)
+        rest.starts_with(&TERMINATOR) || rest.iter().all(|byte| *byte == 0)
     }
 
     /// Truncates the file at `end` and syncs it, so that no leftover bytes can be mistaken for a

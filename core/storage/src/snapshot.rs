@@ -41,7 +41,7 @@ const MAGIC_UNCOMPRESSED: &[u8; 8] = b"PINFSNP1";
 const HEADER: usize = 40;
 const BLOCK_HEADER: usize = 8;
 const TRAILER: usize = 24;
-const TRAILER_MARK: u32 = u32::MAX;
+const TRAILER_TAG: u32 = u32::MAX;
 const MAX_NOTE: usize = 1 << 20;
 /// The snapshot writer syncs the file whenever it has buffered this many bytes.
 ///
@@ -363,8 +363,8 @@ impl SnapshotWriter {
         let mut tail = [0; 16];
         tail[..8].copy_from_slice(&self.blocks.to_le_bytes());
         tail[8..].copy_from_slice(&self.bytes.to_le_bytes());
-        self.buffer.put_u32_le(TRAILER_MARK);
-        self.buffer.put_u32_le(checksum(self.id, self.blocks, TRAILER_MARK, &tail));
+        self.buffer.put_u32_le(TRAILER_TAG);
+        self.buffer.put_u32_le(checksum(self.id, self.blocks, TRAILER_TAG, &tail));
         self.buffer.put_slice(&tail);
         self.flush()?;
         let SnapshotStore { fs, dir, .. } = &self.store;
@@ -521,7 +521,7 @@ impl SnapshotReader {
         let start = self.at;
         let head = self.read(BLOCK_HEADER)?;
         let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]);
-        let is_end = length == TRAILER_MARK;
+        let is_end = length == TRAILER_TAG;
         let size = if is_end { TRAILER - BLOCK_HEADER } else { (length & !COMPRESSED) as usize };
         if size > MAX_BLOCK {
             return Err(Error::corrupt(&self.path, start, "a block length exceeds the maximum"));

@@ -128,11 +128,11 @@ async fn rediscover(
 ) -> Result<ClusterInfo, ServerError> {
     let config = &shared.config;
     let environment = &shared.environment;
-    let marked = claim.marked().ok();
+    let recorded = claim.marked().ok();
     let unused_cluster = log_store::new_cluster(environment.random()?);
     loop {
         let found = peers::discover(acceptor, config, unused_cluster).await;
-        if marked.is_none_or(|marked| marked.cluster == found.cluster) {
+        if recorded.is_none_or(|recorded| recorded.cluster == found.cluster) {
             return Ok(found);
         }
         sleep(shared.settings.leader_timeout()).await;

@@ -33,8 +33,8 @@ mod tests {
         let little =
             [vec![0xff, 0xfe], units.clone().flat_map(u16::to_le_bytes).collect()].concat();
         let big = [vec![0xfe, 0xff], units.flat_map(u16::to_be_bytes).collect()].concat();
-        let marked = format!("\u{feff}{text}").into_bytes();
-        for bytes in [text.as_bytes().to_vec(), latin, little, big, marked] {
+        let with_bom = format!("\u{feff}{text}").into_bytes();
+        for bytes in [text.as_bytes().to_vec(), latin, little, big, with_bom] {
             assert_eq!(decode(&bytes), text);
         }
     }

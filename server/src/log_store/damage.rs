@@ -53,12 +53,14 @@ pub(crate) fn start_over(
     let cluster = cluster_info.cluster;
     let register = claim.vote_register().read().ok().flatten();
     let saved = register.and_then(|bytes| Saved::decode(&bytes)).map(|saved| saved.hard_state);
-    let marked = claim.marked().ok().filter(|marked| marked.cluster == cluster);
-    let votes =
-        [saved.map(|state| (state.term, state.vote)), marked.map(|state| (state.term, state.vote))];
+    let recorded = claim.marked().ok().filter(|recorded| recorded.cluster == cluster);
+    let votes = [
+        saved.map(|state| (state.term, state.vote)),
+        recorded.map(|state| (state.term, state.vote)),
+    ];
     let (term, vote) = votes.into_iter().flatten().max().unwrap_or_default();
     let hard_state = leader.hard_state(term, vote);
     let saved = Saved { hard_state, ..Saved::new(&cluster_info) };
-    let mark = Marked { cluster, term: hard_state.term, vote: hard_state.vote, synced: 0 };
-    claim.start_over(cluster_info.identity(), &saved.encode(), mark, old)
+    let value = Marked { cluster, term: hard_state.term, vote: hard_state.vote, synced: 0 };
+    claim.start_over(cluster_info.identity(), &saved.encode(), value, old)
 }

@@ -14,7 +14,7 @@ fn damage_in(checked: Result<(), Error>) -> Option<StoreError> {
 /// A file whose whole contents the server has in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SmallFile {
-    Mark,
+    Synced,
     Register,
     Identity,
 }
@@ -28,7 +28,7 @@ impl DiskLog {
     /// Returns an error if the directories hold an intact file that this server has not written.
     pub(crate) fn verify_ownership(&self) -> Result<(), Error> {
         self.upkeep.verify_not_overwritten(&self.stored)?;
-        match self.mark.verify() {
+        match self.synced_file.verify() {
             Err(error @ Error::Unsuitable { .. }) => Err(error),
             _ => self.upkeep.verify_cluster(),
         }
@@ -42,7 +42,7 @@ impl DiskLog {
     /// Returns the damaged small files.
     pub(crate) fn damage_in_small_files(&self) -> Vec<(SmallFile, StoreError)> {
         let checks = [
-            (SmallFile::Mark, self.mark.verify()),
+            (SmallFile::Synced, self.synced_file.verify()),
             (SmallFile::Register, self.upkeep.verify_register()),
             (SmallFile::Identity, self.upkeep.verify_identity()),
         ];
@@ -76,7 +76,7 @@ impl DiskLog {
     /// Writes a small file again.
     pub(crate) fn rewrite(&self, file: SmallFile, old: &mut Quarantine) -> Result<(), Error> {
         match file {
-            SmallFile::Mark => self.mark.rewrite(),
+            SmallFile::Synced => self.synced_file.rewrite(),
             SmallFile::Register => self.upkeep.rewrite_register(old, &self.stored),
             SmallFile::Identity => self.upkeep.rewrite_identity(old),
         }
@@ -101,8 +101,9 @@ impl DiskLog {
         entries: &[LogEntry],
         old: &mut Quarantine,
     ) -> Result<(), StoreError> {
-        // If the server crashes before the new log is complete, the mark reveals what is missing.
-        self.mark.flush().map_err(StoreError::new)?;
+        // If the server crashes before the new log is complete, the sync mark reveals what is
+        // missing.
+        self.synced_file.flush().map_err(StoreError::new)?;
         self.log.set_aside(old, meta.index + 1).map_err(StoreError::new)?;
         self.compacted = snapshot_id(meta);
         self.newest = (meta.index > 0).then(|| meta.clone());

@@ -110,7 +110,7 @@ pub(crate) struct Step {
     upkeep: Upkeep,
     /// The value that the vote register should hold.
     register: Bytes,
-    mark: Arc<SyncMark>,
+    synced_file: Arc<SyncMark>,
     suspects: Suspects,
 }
 
@@ -161,7 +161,7 @@ impl DiskLog {
             store: self.snapshots.clone(),
             upkeep: self.upkeep.clone(),
             register: self.stored.clone(),
-            mark: self.mark.clone(),
+            synced_file: self.synced_file.clone(),
             suspects: self.suspects.clone(),
         })
     }
@@ -182,7 +182,7 @@ impl Step {
             self.upkeep.verify_identity(),
             self.upkeep.verify_register(),
             self.upkeep.verify_not_overwritten(&self.register),
-            self.mark.verify(),
+            self.synced_file.verify(),
         ];
         if small.into_iter().any(is_damaged) {
             self.suspects.report(Suspect::SmallFile);

@@ -13,8 +13,8 @@ use pinfold_storage::{
 };
 
 use super::{
-    ClusterInfo, DiskLog, Opened, REGISTER, Saved, Scrubber, Suspects, SyncTimes, classify, mark,
-    missing_log, snapshot_id,
+    ClusterInfo, DiskLog, Opened, REGISTER, Saved, Scrubber, Suspects, SyncTimes, classify,
+    missing_log, snapshot_id, synced_file,
 };
 use crate::environment::{Environment, Fault};
 use crate::statistics::Quantiles;
@@ -91,16 +91,16 @@ impl DiskLog {
             saved.hard_state.commit = saved.hard_state.commit.min(last - 1);
         }
         let HardState { term, vote, .. } = saved.hard_state;
-        let mark = Marked { cluster: dir.cluster(), term, vote, synced: log.last_index() };
-        let mark = Arc::new(dir.mark(mark).map_err(StoreError::new)?);
-        log.set_mark(mark.clone());
+        let value = Marked { cluster: dir.cluster(), term, vote, synced: log.last_index() };
+        let synced_file = Arc::new(dir.mark(value).map_err(StoreError::new)?);
+        log.set_mark(synced_file.clone());
         let has_seen_election = Arc::new(AtomicBool::new(saved.has_seen_election()));
         let log = DiskLog {
             compacted: compacted(&snapshots, &log, base.index)?,
             log,
             snapshots: snapshots.clone(),
             register,
-            mark,
+            synced_file,
             upkeep,
             scrubber: Scrubber::new(),
             suspects,
@@ -125,9 +125,9 @@ impl Evidence {
         environment: &Environment,
         newest: Option<&SnapshotMeta>,
     ) -> Result<Evidence, StoreError> {
-        let marked = mark::read(dir, environment)?;
+        let recorded = synced_file::read(dir, environment)?;
         let Some(bytes) = dir.register(REGISTER).read().map_err(classify)? else {
-            if newest.is_some() || marked.is_some_and(|marked| marked.term > 0) {
+            if newest.is_some() || recorded.is_some_and(|recorded| recorded.term > 0) {
                 return Err(missing_register(dir));
             }
             return Ok(Evidence { saved: Saved::new(cluster_info), stored: None, must_reach: 0 });
@@ -137,11 +137,11 @@ impl Evidence {
             StoreError::message(format!("{} has an unsupported format version", path.display()))
         })?;
         let HardState { term, commit, .. } = saved.hard_state;
-        let synced = marked.map_or(0, |marked| marked.must_reach(dir.cluster(), term));
+        let synced = recorded.map_or(0, |recorded| recorded.must_reach(dir.cluster(), term));
         let applied = newest.map_or(0, |meta| meta.index);
         // A snapshot from the leader can cover the commit index before it has replaced the log. No
-        // snapshot excuses a log that ends before the mark: the mark lags, so the lost part may
-        // extend beyond the snapshot.
+        // snapshot excuses a log that ends before the sync mark: the sync mark lags, so the lost
+        // part may extend beyond the snapshot.
         let must_reach = synced.max(if commit > applied { commit } else { 0 });
         let needs_no_log = |meta| must_reach == 0 && saved.needs_no_log(meta, cluster_info);
         if !dir.has_log() && !newest.is_some_and(needs_no_log) {

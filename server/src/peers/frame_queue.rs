@@ -50,7 +50,7 @@ impl Queued {
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct SharedQueue {
     state: Mutex<State>,
     failed: Notify,
 }
@@ -63,7 +63,7 @@ struct State {
 }
 
 /// Closes the connection of a queue when it is dropped.
-struct CloseGuard(Arc<Shared>);
+struct CloseGuard(Arc<SharedQueue>);
 
 impl Drop for CloseGuard {
     fn drop(&mut self) {
@@ -73,14 +73,14 @@ impl Drop for CloseGuard {
 
 /// The pipeline's end of a queue.
 #[derive(Debug)]
-pub(crate) struct FrameSender(UnboundedSender<Queued>, Arc<Shared>);
+pub(crate) struct FrameSender(UnboundedSender<Queued>, Arc<SharedQueue>);
 
 /// The link task's end of a queue.
-pub(super) struct FrameReceiver(UnboundedReceiver<Queued>, Arc<Shared>);
+pub(super) struct FrameReceiver(UnboundedReceiver<Queued>, Arc<SharedQueue>);
 
 pub(super) fn frame_queue() -> (FrameSender, FrameReceiver) {
     let (sender, receiver) = unbounded_channel();
-    let shared = Arc::<Shared>::default();
+    let shared = Arc::<SharedQueue>::default();
     (FrameSender(sender, shared.clone()), FrameReceiver(receiver, shared))
 }
 

@@ -299,7 +299,7 @@ impl Pipeline {
                     }
                     deferred.responded(owner, state.last_zxid());
                 }
-                Some(Waiting::Sync(owner, number)) => self.read_index.mark_ready(number, owner),
+                Some(Waiting::Sync(owner, number)) => self.read_index.set_ready(number, owner),
                 _ => {}
             }
         }

@@ -22,7 +22,7 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The progress of a leadership transfer and of a shutdown.
 #[derive(Debug, Default)]
 pub(super) struct Handover {
-    attempt: Option<Attempt>,
+    transfer: Option<Transfer>,
     /// The channels on which to report the outcome of the transfer.
     reply_txs: Vec<oneshot::Sender<HandoverOutcome>>,
     shutdown: Option<Shutdown>,
@@ -30,10 +30,10 @@ pub(super) struct Handover {
 
 /// A leadership transfer in progress.
 #[derive(Debug)]
-struct Attempt {
+struct Transfer {
     deadline: Instant,
     /// `true` once this server has asked a successor to take over.
-    transfer_started: bool,
+    has_started: bool,
     /// The successors that have been tried in the current round.
     tried: BTreeSet<NodeId>,
 }
@@ -52,8 +52,8 @@ impl Pipeline {
     pub(super) fn begin_handover(&mut self, reply_tx: Option<oneshot::Sender<HandoverOutcome>>) {
         self.handover.reply_txs.extend(reply_tx);
         let deadline = Instant::now() + HANDOVER_TIMEOUT;
-        let attempt = Attempt { deadline, transfer_started: false, tried: BTreeSet::new() };
-        self.handover.attempt.get_or_insert(attempt);
+        let transfer = Transfer { deadline, has_started: false, tried: BTreeSet::new() };
+        self.handover.transfer.get_or_insert(transfer);
     }
 
     /// Starts a graceful shutdown.
@@ -69,38 +69,38 @@ impl Pipeline {
     pub(super) fn advance_handover(&mut self) {
         let route = self.proposals.route();
         let follows = |leader| matches!(route, Route::Leader { id, .. } if id == leader);
-        let Some(attempt) = &mut self.handover.attempt else { return };
+        let Some(transfer) = &mut self.handover.transfer else { return };
         let now = Instant::now();
         let status = self.consensus.status();
         let outcome = match (status.role, status.leader) {
-            (Role::Leader, _) if now >= attempt.deadline => HandoverOutcome::NoSuccessor,
+            (Role::Leader, _) if now >= transfer.deadline => HandoverOutcome::NoSuccessor,
             // A transfer is in flight. The consensus layer aborts it if it takes too long.
             (Role::Leader, _) if self.consensus.is_busy() => return,
             (Role::Leader, _) => {
                 let mut candidates = self.consensus.successors();
                 candidates.retain(|id| lock(&self.shared.reachable).contains(id));
-                if candidates.iter().all(|id| attempt.tried.contains(id)) {
-                    attempt.tried.clear();
+                if candidates.iter().all(|id| transfer.tried.contains(id)) {
+                    transfer.tried.clear();
                 }
-                match candidates.into_iter().find(|id| !attempt.tried.contains(id)) {
+                match candidates.into_iter().find(|id| !transfer.tried.contains(id)) {
                     Some(id) => {
                         tracing::info!(to = id, "transferring leadership");
-                        attempt.transfer_started = true;
-                        attempt.tried.insert(id);
+                        transfer.has_started = true;
+                        transfer.tried.insert(id);
                         self.consensus.transfer_leader(id);
                         return;
                     }
                     None => HandoverOutcome::NoSuccessor,
                 }
             }
-            (_, leader) if !attempt.transfer_started => HandoverOutcome::NotLeader(leader),
+            (_, leader) if !transfer.has_started => HandoverOutcome::NotLeader(leader),
             // The transfer is only complete once this server can forward writes to the new leader.
             (_, Some(leader)) if follows(leader) => HandoverOutcome::Transferred(leader),
-            (_, leader) if now >= attempt.deadline => HandoverOutcome::NotLeader(leader),
+            (_, leader) if now >= transfer.deadline => HandoverOutcome::NotLeader(leader),
             _ => return,
         };
         tracing::info!("leadership transfer finished: {outcome}");
-        self.handover.attempt = None;
+        self.handover.transfer = None;
         for reply_tx in self.handover.reply_txs.drain(..) {
             let _ = reply_tx.send(outcome);
         }
@@ -116,7 +116,7 @@ impl Pipeline {
         if Instant::now() >= shutdown.deadline {
             return true;
         }
-        if self.handover.attempt.is_some() || self.log.is_behind() || self.queue.has_arrived() {
+        if self.handover.transfer.is_some() || self.log.is_behind() || self.queue.has_arrived() {
             return false;
         }
         // Without a leader the pending requests cannot complete, so do not wait for them.

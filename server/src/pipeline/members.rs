@@ -177,7 +177,7 @@ impl Members {
     }
 
     /// Makes the next call to `update_members` reevaluate the membership.
-    pub(super) fn mark_changed(&mut self) {
+    pub(super) fn set_changed(&mut self) {
         self.have_changed = true;
     }
 

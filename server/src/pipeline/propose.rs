@@ -54,18 +54,18 @@ pub(super) struct Proposals {
     batch_bytes: usize,
     /// The term in which this server is the leader, or `None` if it is not the leader.
     leader_term: Option<u64>,
-    forwarded: Forwarded,
+    forwarded: AcceptedSequences,
 }
 
 /// The last sequence number that the leader has accepted from each follower in the current term.
 #[derive(Debug, Default)]
-struct Forwarded {
+struct AcceptedSequences {
     term: u64,
     /// The key is the random server ID that the follower puts in the `Origin` of its entries.
     last: HashMap<u64, u64>,
 }
 
-impl Forwarded {
+impl AcceptedSequences {
     /// Returns `true` if the entry directly follows the last entry accepted from the same sender.
     /// In that case, the entry is recorded as accepted. `oldest` is the sequence number of the
     /// sender's oldest pending entry.
@@ -218,7 +218,7 @@ impl Pipeline {
             self.shared.statistics.elections.add(leaderless.as_millis() as u64);
         }
         // This makes `update_members` call `start_serving_if_ready`.
-        self.members.mark_changed();
+        self.members.set_changed();
         // Resend all entries that are still pending.
         let time_ms = self.time_ms();
         self.proposals.outgoing = self.queue.encode_pending(time_ms);
@@ -359,7 +359,7 @@ mod tests {
 
     #[test]
     fn leader_accepts_each_entry_once_and_in_order() {
-        let mut forwarded = Forwarded::default();
+        let mut forwarded = AcceptedSequences::default();
         let mut is_next = |term, oldest, sequence| {
             forwarded.is_next(term, oldest, Origin { server: 7, sequence })
         };

@@ -61,7 +61,7 @@ impl ReadIndex {
     }
 
     /// Records that all requests before the `sync` with this number have completed.
-    pub(super) fn mark_ready(&mut self, number: u64, submission: Submission) {
+    pub(super) fn set_ready(&mut self, number: u64, submission: Submission) {
         self.ready.push((number, submission));
     }
 

@@ -29,7 +29,7 @@ pub(super) struct Renewals {
     /// The renewals in progress, oldest first.
     pending: VecDeque<Renewal>,
     /// The oldest forwarded entry that has not been applied yet.
-    oldest: Option<Forwarded>,
+    oldest: Option<ForwardedEntry>,
     /// The number of renewal intervals so far. It does not advance while the pipeline is blocked,
     /// so that this server's own stall does not count as the silence of its peers.
     intervals: u64,
@@ -38,7 +38,7 @@ pub(super) struct Renewals {
 }
 
 #[derive(Debug)]
-struct Forwarded {
+struct ForwardedEntry {
     sequence: u64,
     /// The time at which the link is reset unless the entry has been applied, on the lease's clock.
     deadline_ms: i64,
@@ -137,7 +137,7 @@ impl Pipeline {
         if self.queue.entry_bytes() == 0 {
             return false;
         }
-        let fresh = Forwarded { sequence, deadline_ms, is_stuck: false };
+        let fresh = ForwardedEntry { sequence, deadline_ms, is_stuck: false };
         let oldest = self.renewals.oldest.insert(known.unwrap_or(fresh));
         if now_ms >= oldest.deadline_ms {
             tracing::warn!(leader, "forwarded writes make no progress; reconnecting to the leader");
@@ -160,7 +160,7 @@ impl Pipeline {
     pub(super) fn extend_lease(&mut self, sent_ms: i64) {
         if !self.shared.lease.is_held() {
             // This makes `update_members` call `start_serving_if_ready`.
-            self.members.mark_changed();
+            self.members.set_changed();
         }
         self.shared.lease.renew(sent_ms);
     }

@@ -42,26 +42,26 @@ struct Repair {
 }
 
 /// The reason that an attempt to repair has failed.
-enum Failure {
+enum RepairFailure {
     /// Space, permission or another server's file stands in the way, which an operator can change.
     Blocked(String),
     Fatal(ServerError),
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
-        Failure::Blocked(error.without_remedy())
+impl From<Error> for RepairFailure {
+    fn from(error: Error) -> RepairFailure {
+        RepairFailure::Blocked(error.without_remedy())
     }
 }
 
-impl From<StoreError> for Failure {
-    fn from(error: StoreError) -> Failure {
-        Failure::Blocked(error.to_string())
+impl From<StoreError> for RepairFailure {
+    fn from(error: StoreError) -> RepairFailure {
+        RepairFailure::Blocked(error.to_string())
     }
 }
 
-fn fatal(error: impl Into<ServerError>) -> Failure {
-    Failure::Fatal(error.into())
+fn fatal(error: impl Into<ServerError>) -> RepairFailure {
+    RepairFailure::Fatal(error.into())
 }
 
 impl Repair {
@@ -97,8 +97,8 @@ impl Pipeline {
             let mut repair = Repair::new(suspects);
             match self.try_repair(&mut repair) {
                 Ok(()) => {}
-                Err(Failure::Blocked(reason)) => self.retry_repair(repair, reason).await?,
-                Err(Failure::Fatal(error)) => return Err(error),
+                Err(RepairFailure::Blocked(reason)) => self.retry_repair(repair, reason).await?,
+                Err(RepairFailure::Fatal(error)) => return Err(error),
             }
         }
         if let Some(step) = self.consensus.store_mut().next_scrub_step(Instant::now()) {
@@ -132,16 +132,16 @@ impl Pipeline {
             let is_stopping = self.defer_messages(&mut deferred).await?;
             reason = match self.try_repair(&mut repair) {
                 Ok(()) => break,
-                Err(Failure::Blocked(reason)) if is_stopping => {
+                Err(RepairFailure::Blocked(reason)) if is_stopping => {
                     let text = format!("stopped with an unfinished repair: {reason}");
                     return Err(StoreError::message(text).into());
                 }
-                Err(Failure::Blocked(reason)) => reason,
-                Err(Failure::Fatal(error)) => return Err(error),
+                Err(RepairFailure::Blocked(reason)) => reason,
+                Err(RepairFailure::Fatal(error)) => return Err(error),
             };
         }
         tracing::info!("the repair has finished; accepting clients again");
-        self.members.mark_changed();
+        self.members.set_changed();
         deferred.into_iter().try_for_each(|message| self.handle_message(message))
     }
 
@@ -166,7 +166,7 @@ impl Pipeline {
         Ok(false)
     }
 
-    fn try_repair(&mut self, repair: &mut Repair) -> Result<(), Failure> {
+    fn try_repair(&mut self, repair: &mut Repair) -> Result<(), RepairFailure> {
         let store = self.consensus.store();
         match store.verify_access() {
             // A deleted directory is no obstacle, so the files still exist somewhere.
@@ -190,11 +190,11 @@ impl Pipeline {
         }
     }
 
-    fn repair_small_files(&self, repair: &mut Repair) -> Result<(), Failure> {
+    fn repair_small_files(&self, repair: &mut Repair) -> Result<(), RepairFailure> {
         let store = self.consensus.store();
         for (file, damage) in store.damage_in_small_files() {
-            // Startup also rewrites the mark, whatever the setting says.
-            if file != SmallFile::Mark {
+            // Startup also rewrites the sync mark, whatever the setting says.
+            if file != SmallFile::Synced {
                 self.check_repair_is_enabled(&damage)?;
             }
             store.rewrite(file, repair.old.get_or_insert_with(|| store.quarantine()))?;
@@ -203,7 +203,7 @@ impl Pipeline {
         Ok(())
     }
 
-    fn set_snapshots_aside(&mut self, repair: &mut Repair) -> Result<(), Failure> {
+    fn set_snapshots_aside(&mut self, repair: &mut Repair) -> Result<(), RepairFailure> {
         while let Some((id, damage)) = repair.snapshots.last() {
             let store = self.consensus.store_mut();
             if store.keeps_snapshot(*id) {
@@ -217,7 +217,7 @@ impl Pipeline {
         Ok(())
     }
 
-    fn replace_snapshot(&mut self) -> Result<(), Failure> {
+    fn replace_snapshot(&mut self) -> Result<(), RepairFailure> {
         if self.consensus.store().has_base() {
             self.replace_snapshot_in_background();
             return Ok(());
@@ -226,7 +226,7 @@ impl Pipeline {
         self.consensus.snapshot_taken(&meta).map_err(fatal)
     }
 
-    fn repair_log(&mut self, repair: &mut Repair) -> Result<(), Failure> {
+    fn repair_log(&mut self, repair: &mut Repair) -> Result<(), RepairFailure> {
         let Some(damage) = &repair.log_damage else { return Ok(()) };
         let (meta, unapplied) = match &mut repair.new_log {
             Some(new_log) => new_log,
@@ -250,7 +250,7 @@ impl Pipeline {
         Ok(())
     }
 
-    fn check_repair_is_enabled(&self, damage: &StoreError) -> Result<(), Failure> {
+    fn check_repair_is_enabled(&self, damage: &StoreError) -> Result<(), RepairFailure> {
         if self.shared.settings.auto_repair {
             Ok(())
         } else {

@@ -126,7 +126,7 @@ struct Set<'a> {
 
 /// An operation in a multi transaction, consisting of its type and its encoded body.
 #[derive(Deserialize)]
-struct Part<'a>(i32, #[serde(borrow)] &'a [u8]);
+struct MultiPart<'a>(i32, #[serde(borrow)] &'a [u8]);
 
 /// The context shared by all writes in a transaction.
 #[derive(Clone, Copy)]
@@ -336,13 +336,13 @@ impl History {
     }
 
     fn multi<'a>(&mut self, txn: TxnContext, body: &'a [u8]) -> Result<&'a [u8], DecodeError> {
-        let (parts, rest): (Vec<Part<'_>>, _) = jute::from_bytes_prefix(body)?;
+        let (parts, rest): (Vec<MultiPart<'_>>, _) = jute::from_bytes_prefix(body)?;
         // A failed multi is logged with error records in place of its writes.
-        if parts.iter().any(|Part(kind, _)| *kind == OpCode::Error.code()) {
+        if parts.iter().any(|MultiPart(kind, _)| *kind == OpCode::Error.code()) {
             self.skip_failed(txn);
             return Ok(rest);
         }
-        for Part(kind, body) in parts {
+        for MultiPart(kind, body) in parts {
             self.apply_body(txn, kind, body)?;
         }
         Ok(rest)

@@ -12,10 +12,10 @@ use super::{
 };
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{FileSystem, Lock};
-use crate::mark::Marked;
 use crate::register::Register;
 use crate::segment::Segment;
 use crate::snapshot::SnapshotId;
+use crate::synced_file::Marked;
 
 impl DataDir {
     /// Locks the directory like [`DataDir::claim_with_log`], even if its identity file or its `log`
@@ -153,7 +153,7 @@ impl Claim {
     pub fn forget_unused_identity(&mut self) {
         let fs = &*self.fs;
         let has_log = self.log_dir.as_ref().is_some_and(|dir| log_location::has_log(fs, dir));
-        let has_voted = self.marked().is_ok_and(|marked| marked.term > 0);
+        let has_voted = self.marked().is_ok_and(|recorded| recorded.term > 0);
         if !has_log && !has_voted && !has_data(fs, &self.path) {
             self.identity = None;
         }

@@ -34,9 +34,9 @@ pub(crate) struct Reloading<T> {
 
 #[derive(Debug)]
 struct Versions<T> {
-    current: Loaded<T>,
+    current: LoadedConfig<T>,
     /// The configuration in the stores, if its certificate has kept it from being used so far.
-    waiting: Option<Loaded<T>>,
+    waiting: Option<LoadedConfig<T>>,
     /// The stamps of the stores when they were last read.
     stamps: Stamps,
     /// When to repeat a reload that has failed.
@@ -44,21 +44,21 @@ struct Versions<T> {
 }
 
 #[derive(Debug)]
-struct Loaded<T> {
+struct LoadedConfig<T> {
     config: T,
     /// The validity periods of the certificate chain, starting with the server's own certificate.
     periods: Vec<Validity<Raw>>,
 }
 
-impl<T> Loaded<T> {
-    fn new(settings: &Settings, build: Build<T>) -> Result<Loaded<T>, ServerError> {
+impl<T> LoadedConfig<T> {
+    fn new(settings: &Settings, build: Build<T>) -> Result<LoadedConfig<T>, ServerError> {
         let identity = identity(settings, &provider(settings)?)?;
         let period = |certificate: &CertificateDer<'_>| {
             let certificate = CertificateInner::<Raw>::from_der(certificate).ok()?;
             Some(*certificate.tbs_certificate().validity())
         };
         let periods = identity.cert.iter().filter_map(period).collect();
-        Ok(Loaded { config: build(settings, identity)?, periods })
+        Ok(LoadedConfig { config: build(settings, identity)?, periods })
     }
 
     /// Returns the position in the chain and the period of the first certificate that is expired or
@@ -72,8 +72,9 @@ impl<T> Loaded<T> {
 
     /// Returns `true` if this chain is valid at least as far as the other one. A chain may end in
     /// an expired certificate that clients do not need, and its renewal must not be held back.
-    fn may_replace(&self, other: &Loaded<T>, now: Duration) -> bool {
-        let valid = |loaded: &Loaded<T>| loaded.first_invalid(now).map_or(usize::MAX, |(at, _)| at);
+    fn may_replace(&self, other: &LoadedConfig<T>, now: Duration) -> bool {
+        let valid =
+            |loaded: &LoadedConfig<T>| loaded.first_invalid(now).map_or(usize::MAX, |(at, _)| at);
         valid(self) >= valid(other)
     }
 
@@ -98,7 +99,7 @@ impl<T: Clone> Reloading<T> {
     /// Returns an error that names the setting and the file if a store cannot be loaded.
     pub(super) fn open(settings: &Settings, build: Build<T>) -> Result<Reloading<T>, ServerError> {
         let stamps = stamps(settings);
-        let current = Loaded::new(settings, build)?;
+        let current = LoadedConfig::new(settings, build)?;
         if let Some(problem) = current.describe_invalid(settings, now()) {
             tracing::warn!("{problem}; TLS connections may fail");
         }
@@ -143,7 +144,7 @@ impl<T: Clone> Reloading<T> {
             }
             is_changed
         };
-        let loaded = Loaded::new(&self.settings, self.build);
+        let loaded = LoadedConfig::new(&self.settings, self.build);
         let mut versions = lock(&self.versions);
         if versions.stamps != stamps {
             // Another connection is loading a later version.

@@ -21,7 +21,7 @@ const CONSTANTS: &[(&str, &str, &str)] = &[
     ("log", "core/storage/src/segment.rs", "MAGIC"),
     ("snapshot file", "core/storage/src/snapshot.rs", "MAGIC"),
     ("register of terms and votes", "core/storage/src/register.rs", "MAGIC"),
-    ("sync mark", "core/storage/src/mark.rs", "MAGIC"),
+    ("sync mark", "core/storage/src/synced_file.rs", "MAGIC"),
     ("frames between servers", "core/replication/src/message.rs", "VERSION"),
     ("frames between servers", "server/src/peers/hello.rs", "VERSION"),
     ("entries of the log", "core/state/src/entry.rs", "FORMAT"),

@@ -9,18 +9,18 @@ use pinfold_storage::{DataDir, Error, Marked};
 use super::DiskLog;
 use crate::environment::{Environment, Fault};
 
-/// The time between two updates of the mark. Damage to records that were synced less than this long
-/// before a crash cannot be told from a torn write.
+/// The time between two updates of the sync mark. Damage to records that were synced less than this
+/// long before a crash cannot be told from a torn write.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Returns the mark that the previous run left in `dir`, if there is a readable one.
+/// Returns the sync mark that the previous run left in `dir`, if there is a readable one.
 pub(super) fn read(dir: &DataDir, environment: &Environment) -> Result<Option<Marked>, StoreError> {
     if dir.is_fresh() || environment.is_planted(Fault::VoteOfDamaged) {
         return Ok(None);
     }
     match Marked::read(&*environment.fs, dir.path()) {
-        Ok(marked) => Ok(Some(marked)),
-        // Earlier releases and restores write no mark.
+        Ok(recorded) => Ok(Some(recorded)),
+        // Earlier releases and restores write no sync mark.
         Err(Error::Incomplete { .. }) => Ok(None),
         Err(error) if error.is_damage() => {
             let error = error.without_remedy();
@@ -33,15 +33,17 @@ pub(super) fn read(dir: &DataDir, environment: &Environment) -> Result<Option<Ma
 
 impl DiskLog {
     /// Returns a task that writes the sync mark periodically, until this store is dropped.
-    pub(crate) fn keep_mark_current(&self) -> impl Future<Output = ()> + use<> {
-        let mark = Arc::downgrade(&self.mark);
+    pub(crate) fn keep_synced_file_current(&self) -> impl Future<Output = ()> + use<> {
+        let synced_file = Arc::downgrade(&self.synced_file);
         let environment = self.environment.clone();
         async move {
             let mut is_failing = false;
             loop {
                 tokio::time::sleep(INTERVAL).await;
-                let Some(mark) = mark.upgrade() else { return };
-                let Ok(flushed) = environment.offload(move || mark.flush()).await else { return };
+                let Some(synced_file) = synced_file.upgrade() else { return };
+                let Ok(flushed) = environment.offload(move || synced_file.flush()).await else {
+                    return;
+                };
                 if let Err(error) = &flushed
                     && !is_failing
                 {

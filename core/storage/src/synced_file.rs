@@ -1,8 +1,8 @@
 //! The sync mark, which records outside the log how much of the log is synced.
 //!
-//! A damaged end of the log looks like a write that a crash has torn. The mark tells them apart: a
-//! log that ends before the mark has lost synced records. The mark also holds a second copy of the
-//! server's vote.
+//! A damaged end of the log looks like a write that a crash has torn. The sync mark tells them
+//! apart: a log that ends before the sync mark has lost synced records. The sync mark also holds a
+//! second copy of the server's vote.
 //!
 //! ```text
 //! slot: magic 8 | cluster u64 | term u64 | vote u64 | synced u64 | checksum u32
@@ -22,7 +22,7 @@ use crate::datadir::{overwritten, sync_parents};
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{File, FileSystem};
 
-pub(crate) const MARK_FILE: &str = "pinfold.synced";
+pub(crate) const SYNCED_FILE: &str = "pinfold.synced";
 const MAGIC: &[u8; 8] = b"PINFMRK1";
 const SLOT_BYTES: usize = 44;
 const SLOT_OFFSETS: [u64; 2] = [0, 4096];
@@ -41,7 +41,7 @@ pub struct Marked {
 }
 
 impl Marked {
-    /// Reads the mark of the data directory `dir`.
+    /// Reads the sync mark of the data directory `dir`.
     ///
     /// # Errors
     ///
@@ -55,8 +55,8 @@ impl Marked {
 
     /// Returns the index that the log must reach, given the term in the vote register.
     ///
-    /// The mark is updated before the register. If the register is ahead, an earlier release has
-    /// used the directory since, and may have truncated the log without lowering the mark.
+    /// The sync mark is updated before the register. If the register is ahead, an earlier release
+    /// has used the directory since, and may have truncated the log without lowering the sync mark.
     pub fn must_reach(&self, cluster: u64, term: u64) -> u64 {
         if self.cluster == cluster && self.term >= term { self.synced } else { 0 }
     }
@@ -73,7 +73,7 @@ impl Marked {
     fn decode(slot: &[u8; SLOT_BYTES]) -> Option<Marked> {
         let mut numbers = &slot[MAGIC.len()..];
         let [cluster, term, vote, synced] = [(); 4].map(|()| numbers.get_u64_le());
-        Some(Marked { cluster, term, vote, synced }).filter(|marked| marked.encode() == slot)
+        Some(Marked { cluster, term, vote, synced }).filter(|recorded| recorded.encode() == slot)
     }
 }
 
@@ -92,13 +92,14 @@ pub struct SyncMark {
 }
 
 impl SyncMark {
-    /// Durably sets the mark of the data directory `dir` to `value`.
+    /// Durably sets the sync mark of the data directory `dir` to `value`.
     pub(crate) fn open(fs: Arc<dyn FileSystem>, dir: &Path, value: Marked) -> Result<SyncMark> {
         let file = Mutex::new(open_or_create(&*fs, dir)?);
         let current = Mutex::new(value);
-        let mark = SyncMark { fs, dir: dir.to_owned(), current, durable: Mutex::new(None), file };
-        mark.flush()?;
-        Ok(mark)
+        let synced_file =
+            SyncMark { fs, dir: dir.to_owned(), current, durable: Mutex::new(None), file };
+        synced_file.flush()?;
+        Ok(synced_file)
     }
 
     /// Records that the log is durable up to `index`. This performs no I/O, and takes effect at the
@@ -107,7 +108,8 @@ impl SyncMark {
         lock(&self.current).synced = index;
     }
 
-    /// Durably limits the mark to `index`. Call this before removing the records after `index`.
+    /// Durably limits the sync mark to `index`. Call this before removing the records after
+    /// `index`.
     pub(crate) fn lower(&self, index: u64) -> Result<()> {
         let mut current = lock(&self.current);
         current.synced = current.synced.min(index);
@@ -144,7 +146,7 @@ impl SyncMark {
         }
         *durable = None;
         let file = lock(&self.file);
-        let path = self.dir.join(MARK_FILE);
+        let path = self.dir.join(SYNCED_FILE);
         let slot = value.encode();
         for offset in SLOT_OFFSETS {
             file.write_at(&slot, offset).context("write", &path)?;
@@ -166,7 +168,7 @@ impl SyncMark {
         match slots {
             _ if durable.is_none() || slots == [*durable; 2] => Ok(()),
             [Some(first), Some(second)] if first == second => {
-                Err(overwritten(&self.dir.join(MARK_FILE)))
+                Err(overwritten(&self.dir.join(SYNCED_FILE)))
             }
             _ => Err(unreadable(&self.dir)),
         }
@@ -190,7 +192,7 @@ impl SyncMark {
 }
 
 fn open_or_create(fs: &dyn FileSystem, dir: &Path) -> Result<Box<dyn File>> {
-    let path = dir.join(MARK_FILE);
+    let path = dir.join(SYNCED_FILE);
     let file = match fs.open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => fs.create(&path),
         // Writing in place would also change a hard-linked copy of the directory.
@@ -203,7 +205,7 @@ fn open_or_create(fs: &dyn FileSystem, dir: &Path) -> Result<Box<dyn File>> {
 }
 
 fn read_slots(fs: &dyn FileSystem, dir: &Path) -> Result<[Option<Marked>; 2]> {
-    let path = dir.join(MARK_FILE);
+    let path = dir.join(SYNCED_FILE);
     let file = fs.open_to_read(&path).context("open", &path).map_err(Error::missing_as_damage)?;
     Ok(SLOT_OFFSETS.map(|offset| {
         let mut slot = [0; SLOT_BYTES];
@@ -223,36 +225,36 @@ mod tests {
     const VALUE: Marked = Marked { cluster: 9, term: 2, vote: 1, synced: 10 };
 
     #[test]
-    fn mark_rises_at_a_flush_and_falls_at_once() {
+    fn synced_index_rises_at_a_flush_and_falls_at_once() {
         let dir = tempfile::tempdir().unwrap();
-        let mark = SyncMark::open(Arc::new(OsFileSystem), dir.path(), VALUE).unwrap();
+        let synced_file = SyncMark::open(Arc::new(OsFileSystem), dir.path(), VALUE).unwrap();
         let synced = || Marked::read(&OsFileSystem, dir.path()).unwrap().synced;
-        mark.advance(20);
-        mark.save_vote(2, 1).unwrap();
+        synced_file.advance(20);
+        synced_file.save_vote(2, 1).unwrap();
         assert_eq!(synced(), 10);
-        mark.flush().unwrap();
+        synced_file.flush().unwrap();
         assert_eq!(synced(), 20);
-        mark.lower(15).unwrap();
-        mark.lower(17).unwrap();
+        synced_file.lower(15).unwrap();
+        synced_file.lower(17).unwrap();
         assert_eq!(synced(), 15);
     }
 
     #[test]
     fn one_damaged_slot_is_noticed_and_loses_nothing() {
         let dir = tempfile::tempdir().unwrap();
-        let mark = SyncMark::open(Arc::new(OsFileSystem), dir.path(), VALUE).unwrap();
-        let file = OsFileSystem.open(&dir.path().join(MARK_FILE)).unwrap();
+        let synced_file = SyncMark::open(Arc::new(OsFileSystem), dir.path(), VALUE).unwrap();
+        let file = OsFileSystem.open(&dir.path().join(SYNCED_FILE)).unwrap();
         for offset in SLOT_OFFSETS {
             file.write_at(&[0xff], offset + 33).unwrap();
             assert_eq!(Marked::read(&OsFileSystem, dir.path()).unwrap(), VALUE);
-            assert!(mark.verify().unwrap_err().is_damage());
-            mark.rewrite().unwrap();
-            mark.verify().unwrap();
+            assert!(synced_file.verify().unwrap_err().is_damage());
+            synced_file.rewrite().unwrap();
+            synced_file.verify().unwrap();
         }
     }
 
     #[test]
-    fn mark_is_void_after_an_earlier_release_has_entered_a_new_term() {
+    fn synced_index_is_void_after_an_earlier_release_has_entered_a_new_term() {
         assert_eq!(VALUE.must_reach(9, 2), 10);
         assert_eq!(VALUE.must_reach(9, 3), 0);
         assert_eq!(VALUE.must_reach(8, 2), 0);
