@@ -238,8 +238,16 @@ fn assemble(
     let consensus = start_consensus(&shared, opened.log)?;
     let cluster = cluster_info.cluster;
     let connector = &acceptor.connector;
-    let files = (&opened.snapshots, consensus.store().suspects());
-    let transport = Transport::new(cluster, id, config, files, &acceptor.pipeline, connector);
+    let suspects = consensus.store().suspects();
+    let transport = Transport::new(
+        cluster,
+        id,
+        config,
+        &opened.snapshots,
+        suspects,
+        &acceptor.pipeline,
+        connector,
+    );
     let _ = acceptor.snapshots.set(opened.snapshots.clone());
     let has_bootstrapped = cluster == new_cluster;
     acceptor.cluster_status.set_cluster(cluster_info, has_bootstrapped, opened.has_seen_election);

@@ -92,13 +92,20 @@ pub(crate) struct Submission {
     pub(crate) received: Instant,
 }
 
+/// The session that a client asks to resume.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SessionCredentials {
+    pub(crate) id: i64,
+    /// The password that the client presented, or `None` if it has the wrong length.
+    pub(crate) password: Option<[u8; 16]>,
+}
+
 /// A handshake that is waiting for the pipeline.
 #[derive(Debug)]
 pub(crate) struct PendingHandshake {
     pub(crate) connection: Arc<Connection>,
-    /// The ID and password of the session to resume, or `None` to create a session. The password is
-    /// `None` if it has the wrong length.
-    pub(crate) session: Option<(i64, Option<[u8; 16]>)>,
+    /// The session to resume, or `None` to create a session.
+    pub(crate) session: Option<SessionCredentials>,
     /// The attachment number of the session when the handshake arrived, as far as this server knew.
     /// The handshake fails if the session moves before it is applied.
     pub(crate) attachment: u32,

@@ -195,7 +195,7 @@ impl Entry {
     /// # Errors
     /// Returns an error if the header is truncated or has an unknown format version.
     pub fn peek(bytes: &Bytes) -> Result<(i64, Origin), CodecError> {
-        let (_, time_ms, origin) = read_header(&mut Reader::new(bytes))?;
+        let EntryHeader { time_ms, origin, .. } = read_header(&mut Reader::new(bytes))?;
         Ok((time_ms, origin))
     }
 
@@ -309,7 +309,7 @@ impl Entry {
     /// format.
     pub fn decode(bytes: &Bytes) -> Result<Entry, CodecError> {
         let mut input = Reader::new(bytes);
-        let (format, time_ms, origin) = read_header(&mut input)?;
+        let EntryHeader { format, time_ms, origin } = read_header(&mut input)?;
         let session_id = input.i64()?;
         let (flags, number) = match format {
             FORMAT => (input.u8()?, input.u32()?),
@@ -385,8 +385,15 @@ fn error_code(input: &mut Reader<'_>) -> Result<ErrorCode, CodecError> {
     error.ok_or_else(|| input.invalid("entry error code"))
 }
 
+/// The fields at the start of every encoded entry.
+struct EntryHeader {
+    format: u8,
+    time_ms: i64,
+    origin: Origin,
+}
+
 /// Reads the format version, timestamp and origin from the start of an entry.
-fn read_header(input: &mut Reader<'_>) -> Result<(u8, i64, Origin), CodecError> {
+fn read_header(input: &mut Reader<'_>) -> Result<EntryHeader, CodecError> {
     let format = input.u8()?;
     let time_ms = input.i64()?;
     let origin = match format {
@@ -394,7 +401,7 @@ fn read_header(input: &mut Reader<'_>) -> Result<(u8, i64, Origin), CodecError> 
         FORMAT_WITHOUT_ORIGIN => Origin::default(),
         _ => return Err(CodecError::Invalid { what: "entry format version", offset: 0 }),
     };
-    Ok((format, time_ms, origin))
+    Ok(EntryHeader { format, time_ms, origin })
 }
 
 impl Op {
@@ -536,7 +543,8 @@ mod tests {
             let auth = Arc::new(vec![Id { scheme: "ip".into(), id: "::1".into() }]);
             let origin = Origin { server: u64::MAX, sequence: 9 };
             let enforce_quota = single;
-            let session_id = 5;let cxid = -7;
+            let session_id = 5;
+            let cxid = -7;
             let entry =
                 Entry { time_ms, origin, session_id, attachment, enforce_quota, cxid, auth, body };
             let bytes = entry.encode();

@@ -127,9 +127,9 @@ impl QuotaValues {
 
     /// Returns the effective limit and whether it is a hard limit. A hard limit overrides a soft
     /// limit.
-    fn limit(&self, soft: &str, hard: &str) -> (i64, bool) {
+    fn limit(&self, soft: &str, hard: &str) -> EffectiveLimit {
         let is_hard = self.get(hard) > -1;
-        (self.get(if is_hard { hard } else { soft }), is_hard)
+        EffectiveLimit { limit: self.get(if is_hard { hard } else { soft }), is_hard }
     }
 
     fn set(&mut self, name: &str, value: i64) {
@@ -149,6 +149,20 @@ impl fmt::Display for QuotaValues {
     }
 }
 
+/// The limit that a quota enforces for znodes or for bytes.
+struct EffectiveLimit {
+    /// The limit, or a negative number if there is none.
+    limit: i64,
+    is_hard: bool,
+}
+
+/// The change that a write makes to a quota's usage. Both numbers may be negative.
+#[derive(Clone, Copy)]
+pub(crate) struct UsageChange {
+    pub(crate) nodes: i64,
+    pub(crate) bytes: i64,
+}
+
 impl StateMachine {
     /// Returns all quotas, ordered by path.
     pub fn quotas(&self) -> impl Iterator<Item = Quota> {
@@ -158,9 +172,9 @@ impl StateMachine {
             Quota {
                 path: path.clone(),
                 nodes: stats.get(COUNT),
-                max_nodes: limits.limit(COUNT, COUNT_HARD).0,
+                max_nodes: limits.limit(COUNT, COUNT_HARD).limit,
                 bytes: stats.get(BYTES),
-                max_bytes: limits.limit(BYTES, BYTES_HARD).0,
+                max_bytes: limits.limit(BYTES, BYTES_HARD).limit,
             }
         })
     }
@@ -171,7 +185,7 @@ impl StateMachine {
         &self,
         write: &mut Write<'_>,
         path: &str,
-        (nodes, bytes): (i64, i64),
+        UsageChange { nodes, bytes }: UsageChange,
     ) -> Result<(), ErrorCode> {
         if !write.enforce_quota {
             return Ok(());
@@ -181,7 +195,7 @@ impl StateMachine {
         let stats = self.read_values(&owner, STATS);
         let (Some(limits), Some(stats)) = (limits, stats) else { return Ok(()) };
         for (what, hard, added) in [(COUNT, COUNT_HARD, nodes), (BYTES, BYTES_HARD, bytes)] {
-            let (limit, is_hard) = limits.limit(what, hard);
+            let EffectiveLimit { limit, is_hard } = limits.limit(what, hard);
             let would_be = stats.get(what).saturating_add(added);
             if added == 0 || limit <= -1 || would_be <= limit {
                 continue;
@@ -196,7 +210,7 @@ impl StateMachine {
 
     /// Adds `nodes` and `bytes`, which may be negative, to the usage of the quota that covers
     /// `path`. Returns `true` if a stats znode was updated.
-    pub(crate) fn charge(&mut self, path: &str, (nodes, bytes): (i64, i64)) -> bool {
+    pub(crate) fn charge(&mut self, path: &str, UsageChange { nodes, bytes }: UsageChange) -> bool {
         let Some(owner) = self.tree.quotas().closest_quota(path) else { return false };
         let Some(mut stats) = self.read_values(&owner, STATS) else { return false };
         stats.set(COUNT, stats.get(COUNT).saturating_add(nodes));

@@ -16,6 +16,7 @@ use crate::entry::{CreateKind, Op};
 use crate::initial::{self, CONFIG, ROOT};
 use crate::machine::{OpOutcome, StateMachine, TreeEventKind, Write};
 use crate::node::{Node, Owner, TTL_MAX_MS};
+use crate::quota::UsageChange;
 
 /// The parameters of a create operation.
 struct CreateParams<'a> {
@@ -61,13 +62,14 @@ impl StateMachine {
         write: &mut Write<'_>,
         params: &CreateParams<'_>,
     ) -> Result<OpOutcome, ErrorCode> {
-        let (owner, sequential) = owner_of(write.session_id, params)?;
+        let mode = CreateMode::from_flags(params.flags).ok_or(ErrorCode::BadArguments)?;
+        let owner = owner_of(write.session_id, params.kind, mode)?;
         self.check_session(write)?;
         let parent_path = parent_of(params.path)?;
         let acl = self.acls.resolve(params.acl, write.auth)?;
         let parent = self.node(parent_path)?;
         check_permission(parent, Perms::CREATE, write)?;
-        let path: ArcStr = if sequential {
+        let path: ArcStr = if mode.is_sequential() {
             parent.sequential_path(params.path).into()
         } else {
             params.path.into()
@@ -79,7 +81,7 @@ impl StateMachine {
         if matches!(parent.owner(), Owner::Session(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
-        let added = (1, params.data.map_or(0, <[u8]>::len) as i64);
+        let added = UsageChange { nodes: 1, bytes: params.data.map_or(0, <[u8]>::len) as i64 };
         self.check_quota(write, &path, added)?;
         let node = Node {
             data: params.data.map(Arc::from),
@@ -153,7 +155,7 @@ impl StateMachine {
             write.event(TreeEventKind::ChildrenChanged, parent_path, &parent.acl);
         }
         let length = removed.node.data_length() as i64;
-        self.charge(path, (-1, -length));
+        self.charge(path, UsageChange { nodes: -1, bytes: -length });
     }
 
     fn set_data(
@@ -175,7 +177,10 @@ impl StateMachine {
         if node.has_wide_counter() {
             return Err(ErrorCode::BadArguments);
         }
-        let added = (0, data.map_or(0, <[u8]>::len) as i64 - node.data_length() as i64);
+        let added = UsageChange {
+            nodes: 0,
+            bytes: data.map_or(0, <[u8]>::len) as i64 - node.data_length() as i64,
+        };
         self.check_quota(write, path, added)?;
         let next = expect_version(node.version, version)?;
         let changed = self.tree.update(path, |node| {
@@ -261,20 +266,19 @@ pub(crate) fn is_collectable(node: &Node, now_ms: i64, unused_after_ms: i64) -> 
         }
 }
 
-/// Returns the owner of the new znode and whether its name gets a sequence number.
-fn owner_of(session_id: i64, params: &CreateParams<'_>) -> Result<(Owner, bool), ErrorCode> {
-    let mode = CreateMode::from_flags(params.flags).ok_or(ErrorCode::BadArguments)?;
-    match (params.kind, mode) {
-        (CreateKind::Plain, CreateMode::Persistent) => Ok((Owner::None, false)),
-        (CreateKind::Plain, CreateMode::PersistentSequential) => Ok((Owner::None, true)),
-        (CreateKind::Plain, CreateMode::Ephemeral) => Ok((Owner::Session(session_id), false)),
-        (CreateKind::Plain, CreateMode::EphemeralSequential) => {
-            Ok((Owner::Session(session_id), true))
+/// Returns the owner of a new znode.
+fn owner_of(session_id: i64, kind: CreateKind, mode: CreateMode) -> Result<Owner, ErrorCode> {
+    match (kind, mode) {
+        (CreateKind::Plain, CreateMode::Persistent | CreateMode::PersistentSequential) => {
+            Ok(Owner::None)
         }
-        (CreateKind::Container, CreateMode::Container) => Ok((Owner::Container, false)),
+        (CreateKind::Plain, CreateMode::Ephemeral | CreateMode::EphemeralSequential) => {
+            Ok(Owner::Session(session_id))
+        }
+        (CreateKind::Container, CreateMode::Container) => Ok(Owner::Container),
         // As in ZooKeeper, a plain create with the container flag creates a persistent znode. Some
         // clients rely on this behavior. For example, aiozk creates its chroot this way.
-        (CreateKind::Plain, CreateMode::Container) => Ok((Owner::None, false)),
+        (CreateKind::Plain, CreateMode::Container) => Ok(Owner::None),
         (
             CreateKind::Ttl { ttl_ms, enabled },
             CreateMode::PersistentTtl | CreateMode::PersistentSequentialTtl,
@@ -285,7 +289,7 @@ fn owner_of(session_id: i64, params: &CreateParams<'_>) -> Result<(Owner, bool),
             if !(1..=TTL_MAX_MS).contains(&ttl_ms) {
                 return Err(ErrorCode::BadArguments);
             }
-            Ok((Owner::Ttl(ttl_ms), mode == CreateMode::PersistentSequentialTtl))
+            Ok(Owner::Ttl(ttl_ms))
         }
         // The opcode contradicts the create flags. ZooKeeper silently uses the opcode and ignores
         // the flags, but Pinfold rejects the request.

@@ -179,7 +179,8 @@ impl Inspection {
         is_last: bool,
         before: Option<&SegmentContents>,
     ) -> Result<SegmentContents> {
-        let (segment, bytes) = self.read_segment(number).and_then(Segment::check_header)?;
+        let (mut segment, bytes) = self.read_segment(number)?;
+        segment.check_header(&bytes)?;
         if let Some(before) = before {
             let path = &*before.path;
             let number = before.number;

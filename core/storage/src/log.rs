@@ -17,7 +17,7 @@ use bytes::BytesMut;
 use crate::error::{Context, Error, Result};
 use crate::filesystem::FileSystem;
 use crate::record::{self, MAX_RECORD_DATA, Record};
-use crate::recovery;
+use crate::recovery::{self, TermRun};
 use crate::segment::{HEADER, Segment, Spare, TERMINATOR};
 use crate::synced_file::{Marked, SyncMark};
 pub use check::LogCheck;
@@ -79,17 +79,25 @@ pub struct Log {
     // The number of the segment that was created last. It is known even if `set_aside` has failed.
     last_number: u64,
     spares: Vec<Spare>,
-    // One `(first index, term)` pair for each sequence of consecutive records that share a term.
-    terms: Vec<(u64, u64)>,
+    // The terms of the records, oldest first.
+    terms: Vec<TermRun>,
     // The offset up to which the last segment is known to be durable.
     durable: u32,
-    // The end offset and the last index that the running background sync covers.
-    syncing: Option<(u32, u64)>,
+    syncing: Option<RunningSync>,
     // The data directory that the log belongs to, and its sync mark once the server has opened it.
     pub(crate) data_dir: Option<PathBuf>,
     synced_file: Option<Arc<SyncMark>>,
     buffer: BytesMut,
     is_poisoned: bool,
+}
+
+/// The end of the log at the start of a background sync. The sync covers nothing after it.
+#[derive(Clone, Copy)]
+struct RunningSync {
+    /// The offset in the last segment.
+    end: u32,
+    /// The index of the last record.
+    index: u64,
 }
 
 impl fmt::Debug for Log {
@@ -167,8 +175,8 @@ impl Log {
         if index < self.first_index() || index > self.last_index() {
             return None;
         }
-        let run = self.terms.partition_point(|(first, _)| *first <= index);
-        run.checked_sub(1).map(|run| self.terms[run].1)
+        let run = self.terms.partition_point(|run| run.first <= index);
+        run.checked_sub(1).map(|run| self.terms[run].term)
     }
 
     /// Appends records to the log, using one write per segment.
@@ -207,7 +215,7 @@ impl Log {
         let segment = self.last_segment();
         if segment.end > durable {
             segment.file.begin_sync();
-            self.syncing = Some((segment.end, segment.last()));
+            self.syncing = Some(RunningSync { end: segment.end, index: segment.last() });
         }
     }
 
@@ -220,7 +228,9 @@ impl Log {
     #[doc(hidden)]
     pub fn poll_sync(&mut self, context: &mut task::Context<'_>) -> Poll<Result<Duration>> {
         self.check_not_poisoned()?;
-        let Some((end, index)) = self.syncing else { return Poll::Ready(Ok(Duration::ZERO)) };
+        let Some(RunningSync { end, index }) = self.syncing else {
+            return Poll::Ready(Ok(Duration::ZERO));
+        };
         let segment = self.last_segment();
         let synced = ready!(segment.file.poll_sync(context)).context("sync", &segment.path);
         let elapsed = self.poison_on_error(|_| synced)?;
@@ -324,7 +334,7 @@ impl Log {
                 }
             }
             let first = log.first_index();
-            let obsolete = log.terms.partition_point(|(run, _)| *run <= first).saturating_sub(1);
+            let obsolete = log.terms.partition_point(|run| run.first <= first).saturating_sub(1);
             log.terms.drain(..obsolete);
             Ok(())
         })
@@ -401,8 +411,8 @@ impl Log {
             let salt = segment.salt();
             segment.offsets.push(offset);
             record::encode(record, salt, u64::from(offset), durable, &mut self.buffer);
-            if self.terms.last().is_none_or(|(_, term)| *term != record.term) {
-                self.terms.push((record.index, record.term));
+            if self.terms.last().is_none_or(|run| run.term != record.term) {
+                self.terms.push(TermRun { first: record.index, term: record.term });
             }
         }
         self.flush()
@@ -504,7 +514,7 @@ impl Log {
         let end = segment.offset(index + 1);
         segment.truncate(end)?;
         self.set_durable(end);
-        let kept = self.terms.partition_point(|(first, _)| *first <= index);
+        let kept = self.terms.partition_point(|run| run.first <= index);
         self.terms.truncate(kept);
         Ok(())
     }

@@ -23,11 +23,17 @@ const SCAN_BUDGET_FACTOR: usize = 8;
 pub(crate) const UNREADABLE_IN_CLOSED_SEGMENT: &str =
     "unreadable record in a segment that is not the last";
 
-/// The recovered segments and the terms of their records. Each `(first index, term)` pair describes
-/// consecutive records that share a term.
+/// Consecutive records that share a term.
+pub(crate) struct TermRun {
+    /// The index of the first record.
+    pub(crate) first: u64,
+    pub(crate) term: u64,
+}
+
+/// The recovered segments and the terms of their records.
 pub(crate) struct Recovered {
     pub(crate) segments: Vec<Segment>,
-    pub(crate) terms: Vec<(u64, u64)>,
+    pub(crate) terms: Vec<TermRun>,
 }
 
 /// Opens and validates every segment, and truncates a torn write at the end of the last segment.
@@ -119,7 +125,7 @@ pub(crate) fn check_continuity(
 ///
 /// Each record has a `durable` offset, which shows how much of the segment had been synced when the
 /// record was written. This function returns the highest `durable` offset.
-pub(crate) fn scan(segment: &mut Segment, bytes: &Bytes, terms: &mut Vec<(u64, u64)>) -> u32 {
+pub(crate) fn scan(segment: &mut Segment, bytes: &Bytes, terms: &mut Vec<TermRun>) -> u32 {
     let mut at = segment.end as usize;
     let mut durable_end = HEADER;
     while let Some(Decoded { record, durable, end }) = record::decode(bytes, at, 0, segment.salt())
@@ -128,8 +134,8 @@ pub(crate) fn scan(segment: &mut Segment, bytes: &Bytes, terms: &mut Vec<(u64, u
         if record.index != segment.last() + 1 {
             break;
         }
-        if terms.last().is_none_or(|(_, term)| *term != record.term) {
-            terms.push((record.index, record.term));
+        if terms.last().is_none_or(|run| run.term != record.term) {
+            terms.push(TermRun { first: record.index, term: record.term });
         }
         segment.offsets.push(offset);
         durable_end = durable_end.max(durable.min(offset));

@@ -14,7 +14,7 @@ const MAGIC: &[u8; 8] = b"PINFLOG1";
 /// The size of the segment header that precedes the first record, in bytes.
 pub(crate) const HEADER: u32 = 64;
 
-/// The end marker, which is written after the last record. A reader sees the marker as a record
+/// The terminator, which is written after the last record. A reader sees it as a record
 /// length of zero.
 ///
 /// The rest of the file contains either zeros or, if the file was reused, stale data from an
@@ -112,7 +112,9 @@ impl Segment {
     ) -> Result<(Self, Bytes)> {
         let path = dir.join(Self::name(number));
         let file = fs.open(&path).context("open", &path)?;
-        Self::read_whole(path, file, cluster, number).and_then(Self::check_header)
+        let (mut segment, bytes) = Self::read_whole(path, file, cluster, number)?;
+        segment.check_header(&bytes)?;
+        Ok((segment, bytes))
     }
 
     /// Returns the index of a segment's first record. Only the header is read.
@@ -138,9 +140,9 @@ impl Segment {
     }
 
     /// Validates the header of a segment that [`Segment::inspect`] returned, and sets `first`.
-    pub(crate) fn check_header((mut segment, bytes): (Self, Bytes)) -> Result<(Self, Bytes)> {
-        segment.first = read_header(&segment.path, &bytes, segment.cluster, segment.number)?;
-        Ok((segment, bytes))
+    pub(crate) fn check_header(&mut self, bytes: &Bytes) -> Result<()> {
+        self.first = read_header(&self.path, bytes, self.cluster, self.number)?;
+        Ok(())
     }
 
     /// Opens a segment like [`Segment::open`], but without write access and without reading the
@@ -167,19 +169,17 @@ impl Segment {
         let mut bytes = vec![0; length];
         file.read_at(&mut bytes, 0).context("read", &path)?;
         let bytes = Bytes::from(bytes);
-        Ok((
-            Self {
-                number,
-                first: 1,
-                path,
-                file,
-                offsets: Vec::new(),
-                end: HEADER,
-                allocated,
-                cluster,
-            },
-            bytes,
-        ))
+        let segment = Self {
+            number,
+            first: 1,
+            path,
+            file,
+            offsets: Vec::new(),
+            end: HEADER,
+            allocated,
+            cluster,
+        };
+        Ok((segment, bytes))
     }
 
     pub(crate) fn salt(&self) -> Salt {
@@ -222,7 +222,7 @@ impl Segment {
     }
 
     /// Returns `true` if the segment ends cleanly. In a clean segment, the last record is followed
-    /// by either the end marker or nothing but zeros. This is the normal state of an active or
+    /// by either the terminator or nothing but zeros. This is the normal state of an active or
     /// cleanly closed segment. `bytes` must contain the entire file.
     pub(crate) fn has_clean_end(&self, bytes: &Bytes) -> bool {
         let rest = &bytes[self.end as usize..];

@@ -385,6 +385,12 @@ impl SnapshotWriter {
     }
 }
 
+/// A block as it is stored in the file.
+struct StoredBlock {
+    data: Bytes,
+    is_compressed: bool,
+}
+
 /// An iterator over the blocks of a snapshot.
 ///
 /// Each block is verified as it is read. The iterator ends after the first error.
@@ -509,7 +515,9 @@ impl SnapshotReader {
 
     fn next_block(&mut self) -> Result<Option<Bytes>> {
         let start = self.at;
-        let Some((data, is_compressed)) = self.next_stored()? else { return Ok(None) };
+        let Some(StoredBlock { data, is_compressed }) = self.next_stored()? else {
+            return Ok(None);
+        };
         let block = if is_compressed { decompress(&data) } else { Ok(data) };
         block.map(Some).map_err(|error| {
             Error::corrupt(&self.path, start, format!("cannot decompress a block: {error}"))
@@ -517,7 +525,7 @@ impl SnapshotReader {
     }
 
     /// Returns the verified bytes of the next block, and whether they are compressed.
-    fn next_stored(&mut self) -> Result<Option<(Bytes, bool)>> {
+    fn next_stored(&mut self) -> Result<Option<StoredBlock>> {
         let start = self.at;
         let head = self.read(BLOCK_HEADER)?;
         let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]);
@@ -534,7 +542,7 @@ impl SnapshotReader {
         if !is_end {
             self.blocks += 1;
             self.bytes += size as u64;
-            return Ok(Some((data, length & COMPRESSED != 0)));
+            return Ok(Some(StoredBlock { data, is_compressed: length & COMPRESSED != 0 }));
         }
         let totals = [self.blocks.to_le_bytes(), self.bytes.to_le_bytes()].concat();
         if data[..] != totals || self.at != self.size {

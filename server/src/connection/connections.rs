@@ -150,11 +150,10 @@ impl Connections {
     pub(crate) fn flush(&self, mut connections: Vec<Arc<Connection>>, runtime: &Handle) {
         self.enforce_budget();
         if connections.len() <= MAX_INLINE_FLUSHES {
-            return {
-                for connection in &connections {
-                    connection.flush();
-                }
-            };
+            for connection in &connections {
+                connection.flush();
+            }
+            return;
         }
         while !connections.is_empty() {
             let batch = connections.split_off(connections.len().saturating_sub(FLUSH_BATCH));

@@ -91,17 +91,17 @@ pub(crate) fn outcome(
             ok(out, xid, zxid, |out| response.encode(out));
         }
         (ReplyForm::Multi(codes), Outcome::MultiFailed { index, error }) => {
-            failed_multi(out, xid, zxid, codes.len(), (*index, *error));
+            failed_multi(out, xid, zxid, codes.len(), *index, *error);
         }
         (ReplyForm::Refused { multi_ops, op }, Outcome::MultiFailed { index, error }) => {
-            let failure = if *index < multi_ops.unwrap_or(1) {
+            let (index, error) = if *index < multi_ops.unwrap_or(1) {
                 (*index, *error)
             } else {
                 (*op, ErrorCode::QuotaExceeded)
             };
             match multi_ops {
-                Some(count) => failed_multi(out, xid, zxid, *count, failure),
-                None => header(out, xid, zxid, failure.1),
+                Some(count) => failed_multi(out, xid, zxid, *count, index, error),
+                None => header(out, xid, zxid, error),
             }
         }
         _ => header(out, xid, zxid, ErrorCode::Ok),
@@ -114,7 +114,8 @@ fn failed_multi(
     xid: i32,
     zxid: i64,
     count: usize,
-    (index, error): (usize, ErrorCode),
+    index: usize,
+    error: ErrorCode,
 ) {
     let code_at = |at: usize| match at.cmp(&index) {
         std::cmp::Ordering::Less => ErrorCode::Ok,
@@ -196,14 +197,22 @@ pub(crate) fn event_type(kind: TreeEventKind) -> EventType {
     }
 }
 
+/// The session that a successful handshake reports to the client.
+#[derive(Default)]
+pub(crate) struct GrantedSession {
+    pub(crate) session_id: i64,
+    pub(crate) password: [u8; 16],
+    pub(crate) timeout_ms: i32,
+}
+
 /// Appends the response to a handshake. If `session` is `None`, the response indicates that the
 /// session is invalid or has expired.
 pub(crate) fn connected(
     out: &mut BytesMut,
-    session: Option<(i64, [u8; 16], i32)>,
+    session: Option<GrantedSession>,
     read_only: Option<bool>,
 ) {
-    let (session_id, password, timeout_ms) = session.unwrap_or((0, [0; 16], 0));
+    let GrantedSession { session_id, password, timeout_ms } = session.unwrap_or_default();
     let response = ConnectResponse {
         protocol_version: 0,
         timeout_ms,

@@ -243,7 +243,7 @@ impl Decoder {
             OpCode::CreateContainer => self.create(read(body)?, CreateKind::Container),
             OpCode::Delete => delete(read(body)?),
             OpCode::SetData => {
-                let (path, data, rest) = path_and_data(body)?;
+                let PathAndData { path, data, rest } = path_and_data(body)?;
                 Op::SetData { path, data, version: read(rest)? }
             }
             OpCode::SetAcl => {
@@ -252,7 +252,7 @@ impl Decoder {
                 Op::SetAcl { path, acl, version }
             }
             _ => {
-                let (path, data, rest) = path_and_data(body)?;
+                let PathAndData { path, data, rest } = path_and_data(body)?;
                 let (mut acl, flags) = read::<(Vec<Acl>, i32)>(rest)?;
                 self.schemes.invalidate_disabled(&mut acl);
                 Op::Create { path, data, acl, flags, kind: CreateKind::Plain }
@@ -399,13 +399,21 @@ fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, DecodeError> {
     jute::from_bytes_prefix(body).map(|(record, _)| record)
 }
 
+/// The start of a `create` or `setData` request.
+struct PathAndData<'a> {
+    path: String,
+    data: Option<Bytes>,
+    /// The bytes that follow the data.
+    rest: &'a [u8],
+}
+
 /// Decodes the path and data at the start of a `create` or `setData` request, and returns them with
 /// the remaining bytes. The data is a slice of the frame, not a copy.
-fn path_and_data(body: &Bytes) -> Result<(String, Option<Bytes>, &[u8]), DecodeError> {
+fn path_and_data(body: &Bytes) -> Result<PathAndData<'_>, DecodeError> {
     let (path, rest) = jute::from_bytes_prefix::<String>(body)?;
     let (length, rest) = jute::from_bytes_prefix::<i32>(rest)?;
     if length == -1 {
-        return Ok((path, None, rest));
+        return Ok(PathAndData { path, data: None, rest });
     }
     let length = usize::try_from(length).map_err(|_| DecodeError::NegativeLength(length))?;
     let missing = length.saturating_sub(rest.len());
@@ -413,7 +421,8 @@ fn path_and_data(body: &Bytes) -> Result<(String, Option<Bytes>, &[u8]), DecodeE
         return Err(DecodeError::Truncated { missing });
     }
     let begin = body.len() - rest.len();
-    Ok((path, Some(body.slice(begin..begin + length)), &rest[length..]))
+    let data = Some(body.slice(begin..begin + length));
+    Ok(PathAndData { path, data, rest: &rest[length..] })
 }
 
 fn delete(request: DeleteRequest) -> Op {

@@ -14,6 +14,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use pinfold_state::Session;
+
 /// The value of `last_seen_ms` in an expired session. The server's clock is never negative.
 const EXPIRED: i64 = -1;
 
@@ -103,11 +105,15 @@ impl SessionClock {
         self.sessions.insert(id, Tracked { activity, attachment: None });
     }
 
-    /// Makes the tracked sessions match `open`, which yields the ID, the timeout and the attachment
-    /// number of every session in the state. The timeouts of all remote sessions restart.
-    pub(crate) fn reset(&mut self, open: impl Iterator<Item = (i64, i32, u32)>, now_ms: i64) {
+    /// Makes the tracked sessions match `open`, which yields every session in the state with its
+    /// ID. The timeouts of all remote sessions restart.
+    pub(crate) fn reset<'a>(
+        &mut self,
+        open: impl Iterator<Item = (i64, &'a Session)>,
+        now_ms: i64,
+    ) {
         let mut previous = std::mem::take(&mut self.sessions);
-        for (id, timeout_ms, attachment) in open {
+        for (id, &Session { timeout_ms, attachment, .. }) in open {
             match previous.remove(&id).filter(|tracked| tracked.attachment == Some(attachment)) {
                 Some(local) => {
                     self.sessions.insert(id, local);
@@ -220,7 +226,8 @@ mod tests {
             clock.begin_local(id, 400, 0, 0);
         }
         // Session 2 has moved, session 3 has ended and session 4 is new.
-        clock.reset([(1, 400, 0), (2, 400, 1), (4, 400, 0)].into_iter(), 300);
+        let session = |attachment| Session { password: [0; 16], timeout_ms: 400, attachment };
+        clock.reset([(1, &session(0)), (2, &session(1)), (4, &session(0))].into_iter(), 300);
         assert_eq!(clock.expire(true, 900), [(1, Some(0))]);
         assert_eq!(clock.expire(true, 901), [(2, None), (4, None)]);
         assert_eq!(clock.deadlines().count(), 0);

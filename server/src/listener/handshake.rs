@@ -13,7 +13,7 @@ use crate::connection::{Activity, AttachedSession, Connection, reply};
 use crate::listener::input::Input;
 use crate::listener::log_rejection;
 use crate::listener::receiver::Received;
-use crate::message::{Message, PendingHandshake};
+use crate::message::{Message, PendingHandshake, SessionCredentials};
 use crate::security::tls::TLS_HANDSHAKE;
 use crate::shared::Shared;
 
@@ -124,16 +124,11 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
     // were lost, the client would hold its locks after the session has expired.
     let timeout_ms = request.timeout_ms.clamp(min, max.max(current_ms));
     let (done, opened) = oneshot::channel();
-    let mut password = [0; 16];
-    let presented = request.password.as_deref().unwrap_or_default();
-    let has_valid_length = presented.len() == password.len();
-    if has_valid_length {
-        password.copy_from_slice(presented);
-    }
+    let password = request.password.as_deref().and_then(|bytes| bytes.try_into().ok());
+    let credentials = SessionCredentials { id: request.session_id, password };
     let handshake = PendingHandshake {
         connection: input.connection.clone(),
-        session: (request.session_id != 0)
-            .then_some((request.session_id, has_valid_length.then_some(password))),
+        session: (request.session_id != 0).then_some(credentials),
         attachment,
         timeout_ms,
         echo_read_only: request.read_only.is_some(),
@@ -234,7 +229,7 @@ fn open_read_only(shared: &Shared, connection: &Connection, request: &ConnectReq
     if !shared.is_read_only() {
         return false;
     }
-    let response = Some((session_id, password, timeout_ms));
+    let response = Some(reply::GrantedSession { session_id, password, timeout_ms });
     connection.append(|out| reply::connected(out, response, Some(true)));
     connection.flush();
     true

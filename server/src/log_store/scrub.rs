@@ -103,7 +103,9 @@ impl Scrubber {
 
 /// One step of the scrubber, which blocks on the disk.
 pub(crate) struct Step {
-    log: (u64, LogCheck),
+    log: LogCheck,
+    /// The index from which `log` checks the records.
+    log_from: u64,
     newest: Option<SnapshotId>,
     cursor: Arc<Mutex<SnapshotCursor>>,
     store: SnapshotStore,
@@ -145,7 +147,8 @@ impl DiskLog {
             }
             _ => {}
         }
-        let log = match scrubber.records.as_mut().filter(|records| !records.is_empty()) {
+        let (log_from, log) = match scrubber.records.as_mut().filter(|records| !records.is_empty())
+        {
             Some(records) => {
                 let from = records.start;
                 let check = self.log.check(records.start, STEP_BYTES);
@@ -156,6 +159,7 @@ impl DiskLog {
         };
         Some(Step {
             log,
+            log_from,
             newest: self.newest.as_ref().map(super::snapshot_id),
             cursor: scrubber.snapshots.clone(),
             store: self.snapshots.clone(),
@@ -194,8 +198,8 @@ impl Step {
         if let Err(error) = newest {
             self.suspects.report_snapshot(self.newest.unwrap_or(SnapshotId::ORIGIN), error);
         }
-        if is_damaged(self.log.1.run()) {
-            self.suspects.report(Suspect::Log(self.log.0));
+        if is_damaged(self.log.run()) {
+            self.suspects.report(Suspect::Log(self.log_from));
         }
         self.read_snapshots(&mut cursor);
     }

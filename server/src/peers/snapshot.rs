@@ -23,17 +23,25 @@ use crate::peers::hello::{Hello, HelloResponse};
 /// The sender keeps its log during a transfer, so a hung peer must not prolong it without limit.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// A snapshot to send to a peer.
+pub(crate) struct OutgoingSnapshot {
+    pub(crate) store: SnapshotStore,
+    pub(crate) meta: SnapshotMeta,
+    /// The consensus message that makes the peer install the snapshot.
+    pub(crate) announcement: Bytes,
+}
+
 /// Sends a snapshot followed by its announcement, and waits until the peer has stored it durably. A
 /// `bytes_per_second` of 0 disables the rate limit. A damaged file is reported to `suspects`.
 pub(crate) async fn send(
     connector: &Connector,
     hello: Hello,
     peer: Member,
-    (store, suspects): (SnapshotStore, Suspects),
-    meta: SnapshotMeta,
-    announcement: Bytes,
+    snapshot: OutgoingSnapshot,
+    suspects: Suspects,
     bytes_per_second: usize,
 ) -> io::Result<()> {
+    let OutgoingSnapshot { store, meta, announcement } = snapshot;
     let id = SnapshotId { index: meta.index, term: meta.term };
     let opened = connector.environment.offload(move || store.open_checked(id)).await?;
     let unreadable = |error| io::Error::other(suspects.report_snapshot(id, error));

@@ -44,7 +44,8 @@ impl Transport {
         cluster: u64,
         id: NodeId,
         config: &Config,
-        (snapshots, suspects): (&SnapshotStore, &Suspects),
+        snapshots: &SnapshotStore,
+        suspects: &Suspects,
         pipeline: &UnboundedSender<Message>,
         connector: &Connector,
     ) -> Transport {
@@ -151,15 +152,16 @@ impl Transport {
         let hello = self.hello(to);
         let broken = link.broken();
         let pin = self.snapshots.pin(SnapshotId { index: meta.index, term: meta.term });
-        let snapshots = (self.snapshots.clone(), self.suspects.clone());
+        let suspects = self.suspects.clone();
         let pipeline = self.pipeline.clone();
         let started = Instant::now();
         let connector = self.connector.clone();
         let rate = self.snapshot_bytes_per_second;
         tracing::info!(to, index = meta.index, "sending a snapshot to a peer");
+        let outgoing =
+            snapshot::OutgoingSnapshot { store: self.snapshots.clone(), meta, announcement };
         self.runtime.spawn(async move {
-            let sending =
-                snapshot::send(&connector, hello, endpoint, snapshots, meta, announcement, rate);
+            let sending = snapshot::send(&connector, hello, endpoint, outgoing, suspects, rate);
             let sent = tokio::select! {
                 biased;
                 () = broken.notified() => Err(io::Error::other("lost connection to the peer")),

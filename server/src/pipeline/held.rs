@@ -15,13 +15,18 @@ use crate::pipeline::Pipeline;
 /// the next write of every other client.
 const FORWARD_WINDOW_BYTES: usize = 1 << 20;
 
-type Request = (Submission, Ordered);
+/// A request that waits for its connection to be released.
+#[derive(Debug)]
+struct HeldRequest {
+    submission: Submission,
+    ordered: Ordered,
+}
 
 /// The requests that are being held back.
 #[derive(Debug, Default)]
 pub(super) struct Held {
     /// The requests of each waiting connection, keyed by connection ID.
-    requests: HashMap<u64, VecDeque<Request>>,
+    requests: HashMap<u64, VecDeque<HeldRequest>>,
     /// The connections that are waiting for a `reconfig` to complete.
     changing: BTreeSet<u64>,
     /// The connections whose wait is over.
@@ -47,7 +52,7 @@ impl Held {
     /// Holds back a write and all later requests of its connection until it is their turn.
     pub(super) fn throttle(&mut self, submission: Submission, ordered: Ordered) {
         let connection = submission.connection.id;
-        self.requests.entry(connection).or_default().push_back((submission, ordered));
+        self.requests.entry(connection).or_default().push_back(HeldRequest { submission, ordered });
         self.throttled.push_back(connection);
     }
 
@@ -58,12 +63,16 @@ impl Held {
     }
 
     /// Returns the request if it can proceed, and holds it back otherwise.
-    pub(super) fn pass(&mut self, submission: Submission, ordered: Ordered) -> Option<Request> {
+    pub(super) fn pass(
+        &mut self,
+        submission: Submission,
+        ordered: Ordered,
+    ) -> Option<(Submission, Ordered)> {
         let connection = submission.connection.id;
         let is_ping = matches!(ordered, Ordered::Unlogged(Unlogged::Read(Read::Ping)));
         match self.requests.get_mut(&connection) {
             Some(held) if !(is_ping && self.changing.contains(&connection)) => {
-                held.push_back((submission, ordered));
+                held.push_back(HeldRequest { submission, ordered });
                 None
             }
             _ => Some((submission, ordered)),
@@ -74,7 +83,7 @@ impl Held {
     pub(super) fn forget(&mut self, connection: u64) -> impl Iterator<Item = Submission> + use<> {
         self.changing.remove(&connection);
         self.throttled.retain(|id| *id != connection);
-        self.requests.remove(&connection).into_iter().flatten().map(|(submission, _)| submission)
+        self.requests.remove(&connection).into_iter().flatten().map(|request| request.submission)
     }
 
     /// Keeps all held requests waiting until their connections have closed.
@@ -105,7 +114,7 @@ impl Pipeline {
     /// Processes the requests of a connection until one of them makes it wait again.
     fn resume(&mut self, connection: u64) {
         let mut rest = self.held.requests.remove(&connection).unwrap_or_default();
-        while let Some((submission, ordered)) = rest.pop_front() {
+        while let Some(HeldRequest { submission, ordered }) = rest.pop_front() {
             self.order(submission, ordered);
             if let Some(held) = self.held.requests.get_mut(&connection) {
                 if let Some(throttled) = held.pop_back() {

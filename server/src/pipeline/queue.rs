@@ -138,7 +138,7 @@ impl RequestQueue {
             }
             // The committed entry has no local requester, so leave the queue unchanged.
             other => {
-                for waiting in other {
+                if let Some(waiting) = other {
                     self.waiting.push_front(waiting);
                 }
                 None

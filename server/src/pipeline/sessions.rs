@@ -16,7 +16,9 @@ use tokio::time::Instant;
 use crate::connection::{AttachedSession, Connection, LEASE, SessionClock, reply};
 use crate::environment::Fault;
 use crate::error::ServerError;
-use crate::message::{Capability, Frame, Message, OperatorWrite, PendingHandshake};
+use crate::message::{
+    Capability, Frame, Message, OperatorWrite, PendingHandshake, SessionCredentials,
+};
 use crate::pipeline::Pipeline;
 use crate::pipeline::propose::Route;
 use crate::pipeline::queue::Owner;
@@ -71,11 +73,7 @@ impl Sessions {
     /// Tracks exactly the sessions in the state, and restarts the timeouts of the remote ones.
     fn reset(&mut self, shared: &Shared) {
         let state = shared.state();
-        let open = state
-            .sessions()
-            .iter()
-            .map(|(id, session)| (id, session.timeout_ms, session.attachment));
-        self.clock.reset(open, shared.clock.now_ms());
+        self.clock.reset(state.sessions().iter(), shared.clock.now_ms());
     }
 
     /// Returns the ID and expiry time of each open session. The expiry time assumes that the
@@ -131,15 +129,15 @@ impl Pipeline {
             // If the password is wrong, reject the handshake without a log entry. If the session is
             // missing from our state, the handshake must go through the log. The session may be so
             // new that this server has not yet applied the entry that created it.
-            Some((id, presented)) => match presented
-                .filter(|presented| self.password_may_match(id, presented, &handshake))
-            {
-                Some(password) => (id, password, Body::Attach { password, timeout_ms }),
-                None => {
+            Some(SessionCredentials { id, password }) => {
+                let password =
+                    password.filter(|password| self.password_may_match(id, password, &handshake));
+                let Some(password) = password else {
                     let _ = handshake.done.send(false);
                     return Ok(());
-                }
-            },
+                };
+                (id, password, Body::Attach { password, timeout_ms })
+            }
         };
         let is_conditional = handshake.session.is_some()
             && !self.shared.environment.is_planted(Fault::LateHandshake);
@@ -258,7 +256,7 @@ impl Pipeline {
             activity,
             read_only: false,
         });
-        let response = (id, password, timeout_ms);
+        let response = reply::GrantedSession { session_id: id, password, timeout_ms };
         connection
             .append(|out| reply::connected(out, Some(response), echo_read_only.then_some(false)));
         // If the client has already disconnected, the session is left to time out.

@@ -158,12 +158,13 @@ pub(super) fn shares_address(one: &Configuration, other: &Configuration) -> bool
 
 /// Returns `true` if `list` has the members of `current` in the same roles, all at new addresses.
 fn is_move(current: &Configuration, list: &Configuration) -> bool {
-    roles(list) == roles(current) && !shares_address(list, current)
+    has_same_roles(list, current) && !shares_address(list, current)
 }
 
-/// Returns the ID of each member, and whether it is an observer.
-fn roles(list: &Configuration) -> Vec<(NodeId, bool)> {
-    list.members.values().map(|member| (member.id, member.is_observer)).collect()
+/// Returns `true` if both lists have the same voters and the same observers.
+fn has_same_roles(one: &Configuration, other: &Configuration) -> bool {
+    let role = |member: &Member| (member.id, member.is_observer);
+    one.members.values().map(role).eq(other.members.values().map(role))
 }
 
 /// Returns the new membership that the servers' configuration files agree on. Agreement requires a
@@ -176,7 +177,7 @@ fn agreed_membership(
 ) -> Option<Configuration> {
     lists.values().find_map(|list| {
         let mut agreeing = lists.clone();
-        agreeing.retain(|_, other| roles(other) == roles(list));
+        agreeing.retain(|_, other| has_same_roles(other, list));
         let has_majority_of = |all: &Configuration| {
             let voters: Vec<NodeId> = all.voters().collect();
             voters.iter().filter(|id| agreeing.contains_key(id)).count() * 2 > voters.len()

@@ -20,12 +20,12 @@ pub struct Family(pub &'static str, pub &'static str);
 impl Exposition {
     /// Adds a sample of a gauge.
     pub fn gauge(&mut self, family: Family, labels: Labels<'_>, value: impl Display) {
-        self.add(family, ("gauge", ""), labels, value);
+        self.add(family, "gauge", "", labels, value);
     }
 
     /// Adds a sample of a counter.
     pub fn counter(&mut self, family: Family, labels: Labels<'_>, value: impl Display) {
-        self.add(family, ("counter", ""), labels, value);
+        self.add(family, "counter", "", labels, value);
     }
 
     /// Adds a histogram. Each bucket is an upper bound and the number of values up to that bound.
@@ -39,10 +39,10 @@ impl Exposition {
         let finite = buckets.into_iter().map(|(bound, count)| (bound.to_string(), count));
         for (bound, count) in finite.chain([("+Inf".to_owned(), count)]) {
             let labels = [labels, &[("le", &bound)]].concat();
-            self.add(family, ("histogram", "_bucket"), &labels, count);
+            self.add(family, "histogram", "_bucket", &labels, count);
         }
-        self.add(family, ("histogram", "_count"), labels, count);
-        self.add(family, ("histogram", "_sum"), labels, sum);
+        self.add(family, "histogram", "_count", labels, count);
+        self.add(family, "histogram", "_sum", labels, sum);
     }
 
     /// Adds a summary from its quantiles and their values.
@@ -53,10 +53,10 @@ impl Exposition {
         (count, sum): (u64, u64),
     ) {
         for (quantile, value) in quantiles {
-            self.add(family, ("summary", ""), &[("quantile", &quantile.to_string())], value);
+            self.add(family, "summary", "", &[("quantile", &quantile.to_string())], value);
         }
-        self.add(family, ("summary", "_count"), &[], count);
-        self.add(family, ("summary", "_sum"), &[], sum);
+        self.add(family, "summary", "_count", &[], count);
+        self.add(family, "summary", "_sum", &[], sum);
     }
 
     /// Returns the text of all families, sorted by name.
@@ -67,7 +67,8 @@ impl Exposition {
     fn add(
         &mut self,
         Family(name, help): Family,
-        (kind, suffix): (&str, &str),
+        kind: &str,
+        suffix: &str,
         labels: Labels<'_>,
         value: impl Display,
     ) {

@@ -4,6 +4,8 @@
 //! arrived or were lost, and sends more. Here they may still be crossing a slow link, or the link
 //! may only pass small messages.
 
+use std::collections::BTreeMap;
+
 use raft::eraftpb::{Message, MessageType};
 use raft::{ProgressState, StateRole};
 
@@ -19,7 +21,7 @@ pub(super) struct Stall {
     commit: u64,
     ticks: usize,
     /// The last index that each server had acknowledged at the start, by `raft` ID.
-    matched: Vec<(u64, u64)>,
+    matched: BTreeMap<u64, u64>,
 }
 
 impl<L: LogStore> RaftNode<L> {
@@ -35,11 +37,10 @@ impl<L: LogStore> RaftNode<L> {
         let waiting = raft.prs().get(peer).filter(|progress| {
             is_current && progress.is_paused() && progress.state != ProgressState::Snapshot
         });
-        let Some((state, paused, index)) =
-            waiting.map(|progress| (progress.state, progress.paused, progress.next_idx - 1))
-        else {
-            return self.raw.step(response);
-        };
+        let Some(progress) = waiting else { return self.raw.step(response) };
+        let state = progress.state;
+        let paused = progress.paused;
+        let index = progress.next_idx - 1;
         let log_term = raft.raft_log.term(index).unwrap_or_default();
         if log_term == 0 && index > 0 {
             // The entry was compacted, so `raft` sends a snapshot.

@@ -146,8 +146,10 @@ impl BlockReader {
 pub(super) struct Restoration {
     machine: StateMachine,
     tree: TreeBuilder,
-    /// The number of sessions and znodes declared in the snapshot header.
-    expected: (i64, i64),
+    /// The number of sessions declared in the snapshot header.
+    expected_sessions: i64,
+    /// The number of znodes declared in the snapshot header.
+    expected_nodes: i64,
     /// The stack of unfinished znodes, from the root down to the znode that was read last. The next
     /// znode in the snapshot must be a child of a znode on this stack. A znode moves into the tree
     /// once all of its children have been read.
@@ -158,8 +160,13 @@ impl Default for Restoration {
     fn default() -> Restoration {
         // The expected counts start at -1 until the snapshot header supplies the real counts. If
         // the snapshot has no header, the -1 makes `finish` fail.
-        let machine = StateMachine::empty();
-        Restoration { machine, tree: TreeBuilder::default(), expected: (-1, -1), stack: Vec::new() }
+        Restoration {
+            machine: StateMachine::empty(),
+            tree: TreeBuilder::default(),
+            expected_sessions: -1,
+            expected_nodes: -1,
+            stack: Vec::new(),
+        }
     }
 }
 
@@ -171,7 +178,8 @@ impl Restoration {
                 machine.restores = restores;
                 machine.lost_zxids = lost_zxids;
                 machine.last_zxid = last_zxid;
-                self.expected = (sessions, nodes);
+                self.expected_sessions = sessions;
+                self.expected_nodes = nodes;
             }
             Content::Sessions(sessions) => {
                 for (id, session) in sessions {
@@ -199,7 +207,9 @@ impl Restoration {
         while self.finish_node() {}
         let mut machine = self.machine;
         machine.tree = self.tree.build();
-        if self.expected != (machine.sessions.len() as i64, machine.tree.len() as i64) {
+        if self.expected_sessions != machine.sessions.len() as i64
+            || self.expected_nodes != machine.tree.len() as i64
+        {
             return Err(CodecError::Invalid {
                 what: "session or znode count in the snapshot",
                 offset: 0,

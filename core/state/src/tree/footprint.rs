@@ -245,7 +245,8 @@ mod tests {
         ) {
             let mut machine = machine();
             for ops in requests {
-                let mut expected = machine.footprint();let growth = machine.growth(&ops, &[]);
+                let mut expected = machine.footprint();
+                let growth = machine.growth(&ops, &[]);
                 if matches!(apply(&mut machine, Body::Multi(ops)), Outcome::Multi(_)) {
                     expected += growth.change;
                 }

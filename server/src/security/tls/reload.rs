@@ -17,9 +17,18 @@ use crate::error::ServerError;
 /// Builds a configuration that presents the given certificate.
 type Build<T> = fn(&Settings, CertifiedKey) -> Result<T, ServerError>;
 
-/// The inode, size and status change time of each file of the stores. That time also changes with
-/// the owner and the permissions.
-type Stamps = [Option<(u64, u64, i64, i64)>; 5];
+/// The metadata that shows whether a file has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FileStamp {
+    inode: u64,
+    size: u64,
+    /// The status change time, which also changes with the owner and the permissions.
+    ctime: i64,
+    ctime_nsec: i64,
+}
+
+/// The stamp of each file of the stores.
+type Stamps = [Option<FileStamp>; 5];
 
 /// The time after which a failed reload is repeated even if no file has changed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -175,7 +184,12 @@ fn stamps(settings: &Settings) -> Stamps {
     let key = keys.location.as_deref().map(separate_key);
     [&keys.location, &key, &keys.password_path, &trust.location, &trust.password_path].map(|path| {
         let metadata = std::fs::metadata(path.as_ref()?).ok()?;
-        Some((metadata.ino(), metadata.len(), metadata.ctime(), metadata.ctime_nsec()))
+        Some(FileStamp {
+            inode: metadata.ino(),
+            size: metadata.len(),
+            ctime: metadata.ctime(),
+            ctime_nsec: metadata.ctime_nsec(),
+        })
     })
 }
 
