@@ -83,6 +83,7 @@ impl Bootstrap {
         if !config.storage.purges_snapshots {
             tracing::warn!("autopurge.purgeInterval=0: old snapshots will never be deleted");
         }
+
         let security = Security::load(&config)?;
         let id = config.ensemble.own_id(&*environment.fs, &config.data_dir)?;
         config.apply_own_server_line(id)?;
@@ -91,12 +92,14 @@ impl Bootstrap {
             // followers would block right after their leader.
             environment.log.segment_bytes -= environment.log.segment_bytes / 16 * (id % 8) as u32;
         }
+
         let listeners = listen(&mut config, &environment)?;
         let ports = HttpPort::open_all(&config, &environment)?;
         let http = ports.iter().filter_map(|port| Some((port.service, port.address()?))).collect();
         let audit = AuditLog::open(&config.audit, &environment)?;
         let (sender, inbox) = unbounded_channel();
         let new_cluster = log_store::new_cluster(environment.random()?);
+
         let (mut claim, damage) = config.claim(&environment.fs)?;
         let damage = damage.map(|error| match error {
             Error::LogPlace { .. } => log_store::missing_log(&config.data_dir),
@@ -108,6 +111,7 @@ impl Bootstrap {
         let is_new = claim.is_new() && damage.is_none();
         let may_bootstrap =
             is_new && config.storage.may_bootstrap(&*environment.fs, &config.data_dir);
+
         let leader_timeout = Settings::from(&config).leader_timeout();
         let acceptor = Arc::new(Acceptor {
             id,
@@ -125,6 +129,7 @@ impl Bootstrap {
                 tokio::spawn(peers::accept(acceptor.clone(), port));
             }
         }
+
         let notices = acceptor.commit_notices.clone();
         let shared =
             Arc::new(Shared::new(id, config, environment, security, audit, sender, notices));
@@ -236,6 +241,7 @@ fn assemble(
     *shared.state_mut() = state;
     tokio::spawn(opened.log.keep_synced_file_current());
     let consensus = start_consensus(&shared, opened.log)?;
+
     let cluster = cluster_info.cluster;
     let connector = &acceptor.connector;
     let suspects = consensus.store().suspects();
@@ -248,9 +254,11 @@ fn assemble(
         &acceptor.pipeline,
         connector,
     );
+    // Peers are welcomed once the cluster is set, and the leader may send a snapshot at once.
     let _ = acceptor.snapshots.set(opened.snapshots.clone());
     let has_bootstrapped = cluster == new_cluster;
     acceptor.cluster_status.set_cluster(cluster_info, has_bootstrapped, opened.has_seen_election);
+
     let snapshots = Snapshots::new(opened.snapshots, environment.clone(), config.snapshot_every);
     let mut pipeline = Pipeline::new(shared.clone(), consensus, transport, inbox, snapshots, term)?;
     pipeline.recover()?;

@@ -145,6 +145,7 @@ impl DiskLog {
             // while we still report to new servers that no election has taken place.
             self.has_seen_election.store(saved.has_seen_election(), Ordering::SeqCst);
             let HardState { term, vote, .. } = saved.hard_state;
+            // The sync mark comes first. Recovery ignores one whose term is behind the register.
             self.synced_file.save_vote(term, vote).map_err(StoreError::new)?;
             let stored = saved.encode();
             self.register.write(&stored).map_err(StoreError::new)?;
@@ -238,6 +239,7 @@ impl LogStore for DiskLog {
     fn append(&mut self, entries: &[LogEntry]) -> Result<(), StoreError> {
         let Some(first) = entries.first() else { return Ok(()) };
         if first.index <= self.log.last_index() {
+            // A new leader is replacing entries that were never committed.
             self.log.truncate_after(first.index - 1).map_err(classify)?;
         }
         let records: Vec<Record> = entries

@@ -162,9 +162,15 @@ impl Pipeline {
             let waiting = timeout_at(self.next_wake(), poll_fn(|context| self.poll_work(context)));
             waiting.await.unwrap_or(Ok(()))?;
             self.block_if_sync_hangs()?;
+
+            // Read the inbox before the timers run. After a long wait for the disk, it holds the
+            // heartbeats and session reports whose absence the timers would act on.
             self.drain_inbox()?;
             self.run_timers()?;
             self.maintain_files().await?;
+
+            // The first call starts a transfer, whose messages the batch sends. The second one
+            // notices if the batch has opened the route to the successor.
             self.advance_handover();
             self.run_batch()?;
             self.advance_handover();
@@ -325,27 +331,38 @@ impl Pipeline {
     fn run_batch(&mut self) -> Result<(), ServerError> {
         self.route_entries()?;
         self.queue.close_batch();
+
         if self.consensus.has_ready() {
             self.advance()?;
         }
+        // Queued reads must be served even if the consensus layer had nothing to report.
         self.apply_committed()?;
         self.track_disk_lag();
+
+        // Renewals and `sync` requests wait for the applied index, so they come after applying. A
+        // completed `sync` in turn releases the requests that it held back.
         self.complete_renewals();
         self.complete_syncs();
         self.resume_held();
         self.update_members()
     }
 
+    /// Lets the consensus layer write and send, and acts on the progress that it reports.
     fn advance(&mut self) -> Result<(), ServerError> {
         let transport = &self.transport;
         let mut send = |outgoing| transport.send_consensus(outgoing);
         let progress = self.consensus.advance(&mut send)?;
+
         if let Some(role) = progress.role {
             self.change_role(role);
         }
+
+        // A snapshot discards the queue of committed entries, so install it before adding to that
+        // queue.
         if let Some(meta) = progress.snapshot {
             self.install_snapshot(meta)?;
         }
+
         for state in progress.read_states {
             self.confirm_read_index(state);
         }

@@ -188,6 +188,37 @@ impl<L: LogStore> RaftNode<L> {
         Error::Store(error)
     }
 
+    /// Takes the next `Ready` from `raft`, writes it to the store and records its results in
+    /// `progress`. The caller must then sync the log or start a background sync.
+    fn process_ready(
+        &mut self,
+        progress: &mut Progress,
+        send: &mut dyn FnMut(Outgoing),
+    ) -> Result<(), Error> {
+        self.read_ahead()?;
+        let mut ready = self.raw.ready();
+
+        // Only a leader has messages that need not wait for its disk. Sending them first lets the
+        // followers write the entries while the leader does.
+        self.send_all(ready.take_messages(), send);
+        if !ready.snapshot().is_empty() {
+            progress.snapshot = Some(translate::snapshot_from_raft(ready.snapshot()));
+        }
+        self.write_ready(&mut ready, send).map_err(|error| self.fatal(error))?;
+
+        let answer = |state: raft::ReadState| ReadState {
+            index: state.index,
+            context: reads::original_context(state.request_ctx.into()),
+        };
+        progress.read_states = ready.take_read_states().into_iter().map(answer).collect();
+
+        // `raft` requires that the new entries are readable from the store by now. It counts them
+        // as durable only after `acknowledge`.
+        let committed = ready.take_committed_entries();
+        self.raw.advance_append_async(ready);
+        self.deliver(committed, &mut progress.committed)
+    }
+
     /// Writes the hard state, snapshot and entries of `ready` to the store.
     ///
     /// Returns `true` if entries were appended. The entries still need a sync, whereas the hard
@@ -209,9 +240,12 @@ impl<L: LogStore> RaftNode<L> {
                 self.save_hard_state(&state)?;
             }
         }
+
         if !ready.snapshot().is_empty() {
             let meta = translate::snapshot_from_raft(ready.snapshot());
             let tail = self.tail();
+            // Save the membership first. If a crash then leaves no log, its index tells recovery
+            // that the snapshot was replacing the log.
             tail.store.save_membership(meta.index, &meta.membership)?;
             tail.store.install_snapshot(&meta)?;
             tail.clear();
@@ -219,6 +253,7 @@ impl<L: LogStore> RaftNode<L> {
             self.membership_index = meta.index;
             self.delivered = meta.index;
         }
+
         let entries = ready.take_entries();
         let has_entries = !entries.is_empty();
         self.tail().append(entries)?;
@@ -234,6 +269,7 @@ impl<L: LogStore> RaftNode<L> {
         self.tail().store.save_hard_state(&saved)
     }
 
+    /// Appends committed entries to `out`, and applies the membership changes among them.
     fn deliver(&mut self, entries: Vec<Entry>, out: &mut Vec<Committed>) -> Result<(), Error> {
         out.reserve(entries.len());
         for entry in entries {
@@ -294,6 +330,42 @@ impl<L: LogStore> RaftNode<L> {
         // unwritten entries in its own buffer.
         let high = log.committed.min(log.persisted) + 1;
         self.tail().read_ahead(low, high).map_err(|error| self.fatal(error))
+    }
+
+    /// Applies the rules that this crate adds to `raft` to an incoming message, which they may
+    /// change. Returns `false` if `raft` must not see the message.
+    fn admit(&mut self, message: &mut Message) -> Result<bool, Error> {
+        if self.awaits_confirmation() {
+            self.seek_confirmation(message);
+            return Ok(false);
+        }
+
+        // This may make the server abstain, so it must precede the handling of vote requests.
+        self.detect_lost_voters(message).map_err(|error| self.fatal(error))?;
+        match message.get_msg_type() {
+            MessageType::MsgHeartbeat => {
+                self.detect_lost_entries(message).map_err(|error| self.fatal(error))?;
+            }
+            MessageType::MsgHeartbeatResponse => self.rewind_follower(message),
+            MessageType::MsgAppend => self.record_leader_commit(message),
+            MessageType::MsgAppendResponse => self.end_lost_probe(message),
+            MessageType::MsgReadIndex => self.accept_read_request(message)?,
+            // A server that has lost entries could help to elect a leader that lacks them too.
+            MessageType::MsgRequestPreVote
+            | MessageType::MsgRequestVote
+            | MessageType::MsgTimeoutNow
+                if self.saved.abstains =>
+            {
+                return Ok(false);
+            }
+            MessageType::MsgRequestPreVote => self.yield_to(message),
+            // This answers a request from before a crash. Winning now would skip saving the term.
+            MessageType::MsgRequestVoteResponse if self.raw.raft.term != self.saved.term => {
+                return Ok(false);
+            }
+            _ => {}
+        }
+        Ok(true)
     }
 
     fn send_all(&mut self, messages: Vec<Message>, send: &mut dyn FnMut(Outgoing)) {
@@ -380,38 +452,16 @@ impl<L: LogStore> Consensus for RaftNode<L> {
                 reason: format!("addressed to server {to}, but this is server {}", self.id()),
             });
         }
-        if self.awaits_confirmation() {
-            self.seek_confirmation(&message);
+        if !self.admit(&mut message)? {
             return Ok(());
         }
-        self.detect_lost_voters(&message).map_err(|error| self.fatal(error))?;
-        match message.get_msg_type() {
-            MessageType::MsgHeartbeat => {
-                self.detect_lost_entries(&mut message).map_err(|error| self.fatal(error))?;
-            }
-            MessageType::MsgHeartbeatResponse => self.rewind_follower(&message),
-            MessageType::MsgAppend => self.record_leader_commit(&message),
-            MessageType::MsgAppendResponse => self.end_lost_probe(&message),
-            MessageType::MsgReadIndex => self.accept_read_request(&mut message)?,
-            MessageType::MsgRequestPreVote
-            | MessageType::MsgRequestVote
-            | MessageType::MsgTimeoutNow
-                if self.saved.abstains =>
-            {
-                return Ok(());
-            }
-            MessageType::MsgRequestPreVote => self.yield_to(&message),
-            // This answers a request from before a crash. Winning now would skip saving the term.
-            MessageType::MsgRequestVoteResponse if self.raw.raft.term != self.saved.term => {
-                return Ok(());
-            }
-            _ => {}
-        }
+
         let result = match message.get_msg_type() {
             MessageType::MsgHeartbeatResponse => self.step_heartbeat_response(message),
             MessageType::MsgAppend => self.step_append(message),
             _ => self.raw.step(message),
         };
+        // If the role or the term has changed, `raft` has drawn a random timeout.
         self.reset_election_timeout();
         match result {
             // `StepPeerNotFound` means that the sender has been removed or has not been added yet,
@@ -472,6 +522,8 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             let text = "cannot write to the log after an earlier failure";
             return Err(Error::Store(StoreError::message(text)));
         }
+
+        // A new term, a vote or a snapshot may only be written on top of a durable log.
         let is_async = self.may_sync_in_background();
         if !is_async {
             self.persist(send)?;
@@ -479,23 +531,10 @@ impl<L: LogStore> Consensus for RaftNode<L> {
         if let Some(failure) = self.raw.store().take_failure() {
             return Err(self.fatal(failure));
         }
+
         let mut progress = Progress::default();
         if self.raw.has_ready() {
-            self.read_ahead()?;
-            let mut ready = self.raw.ready();
-            self.send_all(ready.take_messages(), send);
-            if !ready.snapshot().is_empty() {
-                progress.snapshot = Some(translate::snapshot_from_raft(ready.snapshot()));
-            }
-            self.write_ready(&mut ready, send).map_err(|error| self.fatal(error))?;
-            let answer = |state: raft::ReadState| ReadState {
-                index: state.index,
-                context: reads::original_context(state.request_ctx.into()),
-            };
-            progress.read_states = ready.take_read_states().into_iter().map(answer).collect();
-            let committed = ready.take_committed_entries();
-            self.raw.advance_append_async(ready);
-            self.deliver(committed, &mut progress.committed)?;
+            self.process_ready(&mut progress, send)?;
             // If there is nothing to do during the sync, another thread would only delay it.
             if !is_async && (self.writes.has_acks() || progress.committed.is_empty()) {
                 self.persist(send)?;
@@ -503,6 +542,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
                 self.begin_sync();
             }
         }
+
         let role = self.role();
         if self.reported_role != Some(role) {
             self.reported_role = Some(role);
@@ -560,6 +600,9 @@ impl<L: LogStore> Consensus for RaftNode<L> {
         }
         let own_id = self.id();
         let others = self.membership.voters.iter().filter(|id| **id != own_id);
+
+        // A transfer waits until the successor has the whole log, so prefer the followers that are
+        // receiving entries and have the most of them.
         let mut ranked: Vec<_> = others
             .filter_map(|id| {
                 let progress = self.progress(*id)?;

@@ -206,6 +206,7 @@ impl StateMachine {
             exceeded: Vec::new(),
         };
         let outcome = match &entry.body {
+            // An entry from a connection that the session has left must have no effect.
             _ if self.has_moved(entry) => Outcome::Failed(ErrorCode::SessionMoved),
             Body::Epoch => Outcome::Epoch,
             Body::Attach { password, timeout_ms } => {

@@ -83,6 +83,8 @@ impl StateMachine {
         }
         let added = UsageChange { nodes: 1, bytes: params.data.map_or(0, <[u8]>::len) as i64 };
         self.check_quota(write, &path, added)?;
+
+        // Every check has passed. Nothing below may fail, because only a multi is rolled back.
         let node = Node {
             data: params.data.map(Arc::from),
             acl,

@@ -194,15 +194,20 @@ impl Attempt<'_> {
         let Some(latest) = self.folder.manifest.ranges.last().cloned() else {
             return Ok((BackupOutcome::Created, self.start_range(&tip)?));
         };
+
         let backup = self.folder.view(&latest);
         let theirs = tip.range.last;
         let ours = latest.last;
         let shared = shares_history(self.source, &tip, &backup, &latest);
         let order = (theirs.term, theirs.index).cmp(&(ours.term, ours.index));
         let conflicts = shared == Some(false) || theirs.index > ours.index && order.is_lt();
+
+        // Only the leader of a later term may replace records. Any other conflict means that the
+        // source has a different history.
         if conflicts && theirs.term <= ours.term {
             return Err(self.diverged(theirs, ours).into());
         }
+
         let reason = match (check_restorable(&backup, &latest), order) {
             (Err(error), _) if order.is_lt() || !error.is_damage() => return Err(error.into()),
             (Err(error), _) => format!("the latest range is damaged ({})", error.without_remedy()),
@@ -230,6 +235,7 @@ impl Attempt<'_> {
                 format!("the source cannot supply the records that follow record {}", ours.index)
             }
         };
+
         let range = self.start_range(&tip)?;
         self.warnings.push(format!(
             "started a new range at record {}, because {reason}; the earlier ranges are kept",

@@ -234,6 +234,9 @@ impl Log {
         let segment = self.last_segment();
         let synced = ready!(segment.file.poll_sync(context)).context("sync", &segment.path);
         let elapsed = self.poison_on_error(|_| synced)?;
+
+        // The sync mark may only rise after the sync. Otherwise, recovery would take a torn write
+        // for the loss of durable records.
         self.set_durable(end);
         if let Some(synced_file) = &self.synced_file {
             synced_file.advance(index);
@@ -403,6 +406,7 @@ impl Log {
             if has_records && used + record.size() > limit {
                 self.roll(record.index)?;
             }
+
             let durable = self.durable;
             let buffered = self.buffer.len();
             let last = self.segments.len() - 1;
@@ -410,6 +414,8 @@ impl Log {
             let offset = segment.end + buffered as u32;
             let salt = segment.salt();
             segment.offsets.push(offset);
+            // Each record stores how much of the segment was synced before it was written, which
+            // lets recovery tell damage in that part from a torn write.
             record::encode(record, salt, u64::from(offset), durable, &mut self.buffer);
             if self.terms.last().is_none_or(|run| run.term != record.term) {
                 self.terms.push(TermRun { first: record.index, term: record.term });
@@ -432,6 +438,7 @@ impl Log {
         let mut buffer = std::mem::take(&mut self.buffer);
         let written = buffer.len() as u32;
         buffer.extend_from_slice(&TERMINATOR);
+
         let preallocation = u64::from(self.options.room_bytes);
         let limit = self.options.segment_bytes;
         let segment = self.last_segment();
@@ -442,8 +449,10 @@ impl Log {
             segment.file.allocate(new_size).context("allocate space for", &segment.path)?;
             segment.allocated = new_size;
         }
+
         let end = u64::from(segment.end);
         segment.file.write_at(&buffer, end).context("write", &segment.path)?;
+        // `written` excludes the terminator, so the next append overwrites it.
         segment.end += written;
         if buffer.capacity() <= MAX_RETAINED_BUFFER {
             buffer.clear();

@@ -67,6 +67,9 @@ impl Syncer {
         if !self.is_busy {
             return None;
         }
+
+        // Register the waker before looking for the result. The thread sends the result before it
+        // takes the waker, so no wake-up is lost.
         *lock(&self.waker) = Some(context.waker().clone());
         let result = match self.results.try_recv() {
             Err(TryRecvError::Empty) => return Some(Poll::Pending),

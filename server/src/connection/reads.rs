@@ -308,36 +308,12 @@ impl ReadContext<'_> {
             data.iter().chain(exist).chain(both()).chain(persistent_recursive).map(String::as_str),
             child.iter().chain(both()).map(String::as_str),
         )?;
-        let watcher = self.connection.id;
+
+        // The state stays locked throughout, so each change either counts as missed or fires
+        // a registered watch later.
         let missed = MissedChanges::new(self.state, self.ids, request.relative_zxid);
-        let events = self.watches(|table| {
-            let mut events = Vec::new();
-            for path in &request.data {
-                match missed.one_shot(OneShot::Data, path) {
-                    Some(kind) => events.push((kind, path)),
-                    None => table.arm(OneShot::Data, path, watcher),
-                }
-            }
-            for path in &request.exist {
-                match self.state.node_at(path) {
-                    Some(_) => events.push((EventType::NodeCreated, path)),
-                    None => table.arm(OneShot::Data, path, watcher),
-                }
-            }
-            for path in &request.child {
-                match missed.one_shot(OneShot::Child, path) {
-                    Some(kind) => events.push((kind, path)),
-                    None => table.arm(OneShot::Child, path, watcher),
-                }
-            }
-            for path in &request.persistent {
-                table.add(path, watcher, AddWatchMode::Persistent);
-            }
-            for path in &request.persistent_recursive {
-                table.add(path, watcher, AddWatchMode::PersistentRecursive);
-            }
-            events
-        });
+        let events = self.watches(|table| self.register_watches(table, request, &missed));
+
         let total = self.reads.connections.unread().limit();
         let persistent = missed.persistent(request, self.reads.limits.unread_bytes.min(total));
         // The client passes one event to all of its watches on the path.
@@ -350,5 +326,42 @@ impl ReadContext<'_> {
         }
         self.ok(|_| {});
         Ok(())
+    }
+
+    /// Adds the watches of `request` to `table`. A one-shot watch that has missed its event is
+    /// used up, so its event is returned instead.
+    fn register_watches<'r>(
+        &self,
+        table: &mut WatchTable,
+        request: &'r SetWatches2,
+        missed: &MissedChanges<'_>,
+    ) -> Vec<(EventType, &'r String)> {
+        let watcher = self.connection.id;
+        let mut events = Vec::new();
+        for path in &request.data {
+            match missed.one_shot(OneShot::Data, path) {
+                Some(kind) => events.push((kind, path)),
+                None => table.arm(OneShot::Data, path, watcher),
+            }
+        }
+        for path in &request.exist {
+            match self.state.node_at(path) {
+                Some(_) => events.push((EventType::NodeCreated, path)),
+                None => table.arm(OneShot::Data, path, watcher),
+            }
+        }
+        for path in &request.child {
+            match missed.one_shot(OneShot::Child, path) {
+                Some(kind) => events.push((kind, path)),
+                None => table.arm(OneShot::Child, path, watcher),
+            }
+        }
+        for path in &request.persistent {
+            table.add(path, watcher, AddWatchMode::Persistent);
+        }
+        for path in &request.persistent_recursive {
+            table.add(path, watcher, AddWatchMode::PersistentRecursive);
+        }
+        events
     }
 }

@@ -92,6 +92,7 @@ async fn run_word(input: &mut Input<'_, impl AsyncRead + Unpin>, word: Word) {
     shared.connections.enforce_budget();
 }
 
+/// Creates or resumes the session of `request`, and returns `true` on success.
 async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectRequest) -> bool {
     let shared = input.shared;
     input.receiver.shrink();
@@ -100,6 +101,9 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
         tracing::debug!(peer = %input.connection.peer, "rejected a client: not serving");
         return false;
     }
+
+    // A client must never read older data than it has seen. Close the connection without a
+    // response, so that the client keeps its session and tries another server.
     let last_zxid = shared.state().last_zxid();
     if request.last_zxid_seen > last_zxid {
         tracing::warn!(
@@ -113,9 +117,19 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
         expire_after_restore(input, &request);
         return false;
     }
+
     if shared.is_read_only() {
         return open_read_only(shared, &input.connection, &request);
     }
+    open_replicated(input, &request).await
+}
+
+/// Creates or resumes a session through the log, and waits until the entry has been applied.
+async fn open_replicated(
+    input: &mut Input<'_, impl AsyncRead + Unpin>,
+    request: &ConnectRequest,
+) -> bool {
+    let shared = input.shared;
     let (min, max) = shared.config.session_timeouts_ms();
     let known = shared.state().sessions().get(request.session_id).cloned();
     let (attachment, current_ms) =
@@ -123,6 +137,7 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
     // Only the client may shorten the timeout of its session. If lower limits did so and the reply
     // were lost, the client would hold its locks after the session has expired.
     let timeout_ms = request.timeout_ms.clamp(min, max.max(current_ms));
+
     let (done, opened) = oneshot::channel();
     let password = request.password.as_deref().and_then(|bytes| bytes.try_into().ok());
     let credentials = SessionCredentials { id: request.session_id, password };
@@ -135,6 +150,9 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
         received: Instant::now(),
         done,
     };
+
+    // The handshake is only sent when `opening` is first polled. `hang_up` is polled before it, so
+    // a connection that is known to be closed cannot take the session from a live one.
     let pipeline = input.pipeline.clone();
     let opening = async move {
         let _ = pipeline.send(Message::Open(handshake));
@@ -147,11 +165,13 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
         opened = opening => opened,
     };
     match opened {
+        // The pipeline has already appended the response.
         Ok(true) => true,
         Ok(false) => {
-            report_expiry(input, &request);
+            report_expiry(input, request);
             false
         }
+        // The pipeline has dropped the handshake. The session may be alive, so report no expiry.
         Err(_) => false,
     }
 }

@@ -230,6 +230,7 @@ impl<'a, R> Input<'a, R> {
         if !self.connection.touch(shared.clock.at_ms(batch.received)) {
             return Flow::Close;
         }
+
         let mut reader = None;
         let flow = loop {
             if batch.frames > 0 && batch.frames.is_multiple_of(CHECK_INTERVAL) {
@@ -262,6 +263,7 @@ impl<'a, R> Input<'a, R> {
                 }
             }
         };
+
         drop(reader);
         if batch.frames > 0 {
             self.finish_batch(batch);
@@ -313,6 +315,7 @@ impl<'a, R> Input<'a, R> {
         if matches!(body, RequestBody::Rejected(ErrorCode::AuthFailed)) {
             shared.statistics.auth_failed.add(1);
         }
+
         match body {
             RequestBody::Read(read)
                 if self.connection.is_caught_up()
@@ -325,6 +328,7 @@ impl<'a, R> Input<'a, R> {
                 true
             }
             body => {
+                // Release the state lock, because `enqueue` may take it again.
                 *reader = None;
                 self.enqueue(frame.len(), Request { xid, operation, body }, batch)
             }
@@ -346,8 +350,9 @@ impl<'a, R> Input<'a, R> {
             // Encode the entry here to take load off the pipeline, which is a single thread.
             RequestBody::Write(mut body, mut form) => {
                 let shared = self.shared;
-                let now_ms = self.shared.clock.at_ms(batch.received);
+                let now_ms = shared.clock.at_ms(batch.received);
                 let ops = match &body {
+                    // The write is rejected below, so nothing would release its reservation.
                     _ if self.connection.is_read_only() => &[],
                     Body::Request(op) => std::slice::from_ref(op),
                     Body::Multi(ops) => &ops[..],
@@ -364,12 +369,16 @@ impl<'a, R> Input<'a, R> {
         if self.connection.is_read_only() {
             return self.reject_in_read_only_mode(xid, &ordered, batch);
         }
+
         // The response to these requests closes the connection, so stop reading.
         self.is_closing = matches!(
             ordered,
             Ordered::Entry(_, ReplyForm::Header)
                 | Ordered::Unlogged(Unlogged::Reject(_) | Unlogged::RejectSasl(_))
         );
+
+        // Count the request now, although the batch is sent later. The next read in the buffer must
+        // find that the connection is not caught up, or it would overtake this request.
         let bytes = self.connection.submit(frame_bytes, &ordered, &auth);
         self.shared.backlog.add(bytes);
         let submission = Submission {
@@ -388,6 +397,8 @@ impl<'a, R> Input<'a, R> {
     /// Builds the log entry for a write. The pipeline fills in the timestamp and the origin later.
     fn entry(&self, xid: i32, auth: &Arc<Vec<Id>>, body: Body) -> Entry {
         Entry {
+            // If the session moves first, the write fails instead of taking effect after the
+            // requests that the client has sent on its new connection.
             attachment: self.connection.session().map(|session| session.attachment),
             enforce_quota: self.shared.config.limits.enforce_quota,
             cxid: xid,

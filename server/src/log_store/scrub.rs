@@ -131,9 +131,11 @@ impl DiskLog {
         let mut cursor = match scrubber.snapshots.try_lock() {
             Ok(cursor) => cursor,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
+            // The previous step is still reading a snapshot.
             Err(TryLockError::WouldBlock) => return None,
         };
         scrubber.next_step = now + STEP_INTERVAL;
+
         let has_read_snapshots = cursor.remaining.as_ref().is_some_and(VecDeque::is_empty);
         match &scrubber.records {
             None if now >= scrubber.pass => {
@@ -147,11 +149,13 @@ impl DiskLog {
             }
             _ => {}
         }
+
         let (log_from, log) = match scrubber.records.as_mut().filter(|records| !records.is_empty())
         {
             Some(records) => {
                 let from = records.start;
                 let check = self.log.check(records.start, STEP_BYTES);
+                // The log may have been truncated since the pass began.
                 *records = check.next()..records.end.min(self.log.last_index() + 1);
                 (from, check)
             }

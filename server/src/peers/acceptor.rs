@@ -102,11 +102,23 @@ impl Acceptor {
                 ended = divert(socket, hello.from, &inbox) => ended,
             };
         }
+
         let Some(response) = self.cluster_status.respond(hello) else { return Ok(()) };
         response.send(&mut socket).await?;
         if !matches!(response, HelloResponse::Welcome(_)) {
             return Ok(());
         }
+        self.receive_frames(socket, address, hello, &response).await
+    }
+
+    /// Passes the frames of a welcomed peer to the pipeline until either of them stops.
+    async fn receive_frames(
+        &self,
+        mut socket: Socket,
+        address: SocketAddr,
+        hello: Hello,
+        welcome: &HelloResponse,
+    ) -> std::io::Result<()> {
         let mut input = BytesMut::with_capacity(64 << 10);
         let mut incoming = IncomingSnapshot::default();
         loop {
@@ -119,6 +131,7 @@ impl Acceptor {
                 {
                     self.commit_notices.announce(index);
                 }
+
                 let Some(frame) =
                     self.store(&mut incoming, frame).map_err(std::io::Error::other)?
                 else {
@@ -130,7 +143,8 @@ impl Acceptor {
                     return Ok(());
                 }
                 if is_snapshot_end {
-                    response.send(&mut socket).await?;
+                    // The sender takes a second welcome as proof that the snapshot is durable.
+                    welcome.send(&mut socket).await?;
                 }
             }
             input.reserve(64 << 10);

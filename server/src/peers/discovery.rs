@@ -136,6 +136,7 @@ impl Discovery<'_> {
         let mut round = Round { new_servers, has_silent_peer: false, has_data: false };
         let mut invitation = None;
         let mut existing = None;
+
         self.resolve_peers().await;
         let responses = self.call(|_| true, false).await;
         let mut elected = Vec::new();
@@ -163,9 +164,15 @@ impl Discovery<'_> {
                 Err(error) => self.log_unreachable(peer, &error),
             }
         }
+
+        // Any report of an election overrides an invitation: this server must then catch up before
+        // it votes.
         if let Some(cluster_info) = choose_ensemble(&elected) {
             return Ok(cluster_info.clone());
         }
+
+        // Joining with the right to vote needs proof that no election has taken place, in which
+        // this server could have voted before it lost its disk.
         self.saw_no_election.extend(&round.new_servers);
         let has_seen_all = |initial_members: &Membership| {
             initial_members.voters.iter().all(|voter| self.saw_no_election.contains(voter))

@@ -46,12 +46,14 @@ pub(crate) async fn send(
     let opened = connector.environment.offload(move || store.open_checked(id)).await?;
     let unreadable = |error| io::Error::other(suspects.report_snapshot(id, error));
     let reader = opened.map_err(unreadable)?;
+
     let mut socket = connector.connect(&connector.resolve(&peer).await?, None).await?;
     hello.send(&mut socket).await?;
     let response = timeout(STALL_TIMEOUT, HelloResponse::receive(&mut socket)).await??;
     if !matches!(response, HelloResponse::Welcome(_)) {
         return Err(io::Error::other("the peer rejected the snapshot connection"));
     }
+
     let mut out = BytesMut::new();
     let note = meta.membership.encode();
     Frame::SnapshotStart(SnapshotOffer { index: id.index, term: id.term, note }).encode(&mut out);
@@ -67,6 +69,8 @@ pub(crate) async fn send(
             sleep(due.saturating_sub(started.elapsed())).await;
         }
     }
+
+    // The announcement comes last, because the peer can only install a complete file.
     Frame::SnapshotEnd(announcement).encode(&mut out);
     let finish = async {
         socket.write_all_buf(&mut out).await?;

@@ -87,12 +87,19 @@ impl AppliedLog {
     }
 }
 
+/// The position and size of an entry, which are still needed after the entry is consumed.
+struct EntrySummary {
+    index: u64,
+    term: u64,
+    bytes: u64,
+}
+
 /// The part of a chunk that has not been applied yet.
 struct Remaining {
     entries: Vec<Committed>,
     /// `true` if we stopped early only to release the state lock. The remaining entries can then be
     /// applied immediately.
-    more: bool,
+    has_yielded: bool,
 }
 
 /// The work that is deferred until the state lock has been released.
@@ -138,6 +145,9 @@ impl Deferred {
         for (reply_tx, outcome) in self.operators {
             let _ = reply_tx.send(outcome);
         }
+
+        // From here on, a connection may serve its reads directly again. They cannot overtake these
+        // responses, which are already in its output.
         finish_all(&self.finished, shared);
         shared.connections.flush(self.flush.into_values().collect(), &shared.runtime);
     }
@@ -151,27 +161,41 @@ impl Pipeline {
         loop {
             let taken = self.log.committed.len().min(APPLY_CHUNK);
             let chunk: Vec<Committed> = self.log.committed.drain(..taken).collect();
-            let position = |c: &Committed| (c.index, c.term, c.data.len() as u64);
-            let positions: Vec<(u64, u64, u64)> = chunk.iter().map(position).collect();
+            let summarize = |entry: &Committed| EntrySummary {
+                index: entry.index,
+                term: entry.term,
+                bytes: entry.data.len() as u64,
+            };
+            let summaries: Vec<_> = chunk.iter().map(summarize).collect();
+
+            // An empty chunk still serves the reads at the front of the request queue.
             let rest = self.apply_chunk(chunk)?;
             let unapplied = rest.entries.len();
-            for c in rest.entries.into_iter().rev() {
-                self.log.committed.push_front(c);
+            for entry in rest.entries.into_iter().rev() {
+                self.log.committed.push_front(entry);
             }
-            let done = positions.len() - unapplied;
-            if let Some(&(index, term, _)) = positions[..done].last() {
-                self.consensus.applied(index);
-                self.shared.commit_notices.settle(index);
-                self.log.last.index = index;
-                self.log.last.term = term;
-                let bytes = positions[..done].iter().map(|(_, _, bytes)| bytes).sum();
-                self.count_applied(done as u64, bytes);
-            }
-            self.log.is_behind = rest.more && started.elapsed() >= MAX_APPLY_TIME;
-            if self.log.is_behind || !rest.more && (positions.is_empty() || unapplied > 0) {
+            self.record_applied(&summaries[..taken - unapplied]);
+
+            // Slow reads must not hold up heartbeats and renewals. `next_wake` brings the pipeline
+            // back here without waiting.
+            self.log.is_behind = rest.has_yielded && started.elapsed() >= MAX_APPLY_TIME;
+            let is_finished = !rest.has_yielded && (taken == 0 || unapplied > 0);
+            if self.log.is_behind || is_finished {
                 return Ok(());
             }
         }
+    }
+
+    /// Advances the applied index past `entries`. Their changes must already be in the state,
+    /// because this releases the reads that wait for them.
+    fn record_applied(&mut self, entries: &[EntrySummary]) {
+        let Some(last) = entries.last() else { return };
+        self.consensus.applied(last.index);
+        self.shared.commit_notices.settle(last.index);
+        self.log.last.index = last.index;
+        self.log.last.term = last.term;
+        let bytes = entries.iter().map(|entry| entry.bytes).sum();
+        self.count_applied(entries.len() as u64, bytes);
     }
 
     /// Applies entries in order. Returns the entries that have not been applied yet.
@@ -187,33 +211,38 @@ impl Pipeline {
         let mut state = shared.state_mut();
         let mut rest = chunk.into_iter();
         let mut checkpoints = Vec::new();
+
+        // Serve the queued reads before each entry. A read then sees the earlier writes of its
+        // connection and none of the later ones, and `pop_entry` finds the next local entry at the
+        // front of the queue.
         while self.serve_queued(&state, &mut deferred)
             && let Some(committed) = rest.next()
         {
             last = committed.index;
             self.apply(&committed, &mut state, &mut deferred)?;
             if self.digests.is_due(committed.index) {
-                let index = committed.index;
-                let digest = state.digest();
-                checkpoints.push(Checkpoint { index, digest });
+                checkpoints.push(Checkpoint { index: committed.index, digest: state.digest() });
             }
         }
         environment.state(self.consensus.id(), last, || state.digest());
         shared.data_limit.record(&state);
         drop(state);
+
+        // Restoring the sessions takes the state lock, so it cannot be part of `apply`.
         if deferred.is_restored {
             tracing::warn!("restored a snapshot; all previous data has been replaced");
             shared.data_limit.record_loaded(&shared.state());
             self.restore_sessions();
         }
-        let more = deferred.should_yield();
+        let has_yielded = deferred.should_yield();
         deferred.run(&shared);
         for checkpoint in checkpoints {
             self.compare_own(checkpoint)?;
         }
-        Ok(Remaining { entries: rest.collect(), more })
+        Ok(Remaining { entries: rest.collect(), has_yielded })
     }
 
+    /// Applies one entry, and appends its watch events and its response to the output.
     fn apply(
         &mut self,
         committed: &Committed,
@@ -226,35 +255,19 @@ impl Pipeline {
         if committed.data.is_empty() {
             return Ok(());
         }
-        let (time_ms, origin) = Entry::peek(&committed.data)?;
-        let (entry, owner) = match self.queue.pop_entry(origin) {
-            // The log has either the entry or its replacement, whichever the leader received first.
-            Some((_, owner)) if owner.has_gone() => (Entry::decode(&committed.data)?, Some(owner)),
-            Some((mut entry, owner)) => {
-                entry.time_ms = time_ms;
-                (entry, Some(owner))
-            }
-            None => (Entry::decode(&committed.data)?, None),
-        };
+
+        let (entry, owner) = self.take_entry(committed)?;
         let applied = state.apply(&entry);
+
         let shared = self.shared.clone();
-        let connections = &shared.connections;
-        let statistics = &shared.statistics;
         let position = (committed.index, committed.term);
         shared.environment.applied(self.consensus.id(), position, &committed.data, applied.zxid);
-        for exceeded in &applied.exceeded {
-            log_exceeded_quota(statistics, shared.clock, exceeded);
-            // Only the leader counts a quota rejection. If every server counted it, the sum over
-            // all servers would be too high. A server would also count the rejection again when it
-            // replays the log.
-            if exceeded.is_hard && self.proposals.is_leading() {
-                statistics.quota_rejections.add(&exceeded.path);
-            }
-        }
+        self.report_exceeded_quotas(&applied);
         // Entries that are replayed at startup were already audited in an earlier run.
         if let Some(audit) = shared.audit.as_ref().filter(|_| shared.is_running()) {
             deferred.audited.extend(audit.session_lines(&entry, &applied));
         }
+
         if shared.environment.is_planted(Fault::WatchAfterReply) {
             let events = applied.events.clone();
             self.complete(&entry, applied, owner, deferred);
@@ -264,12 +277,45 @@ impl Pipeline {
         if applied.outcome == Outcome::Restored {
             // Disconnect all clients, so that they reload their caches or learn that their session
             // has ended. They receive the events for the restore when they restore their watches.
-            connections.kill_all();
+            shared.connections.kill_all();
             deferred.is_restored = true;
         }
+
+        // A client that watches the znode it writes must receive the event before the response.
         deliver(&shared, state, &applied.events, &mut deferred.flush);
         self.complete(&entry, applied, owner, deferred);
         Ok(())
+    }
+
+    /// Returns the decoded form of a committed entry. If this server proposed the entry, also
+    /// removes it from the request queue and returns its owner.
+    fn take_entry(&mut self, committed: &Committed) -> Result<(Entry, Option<Owner>), ServerError> {
+        let (time_ms, origin) = Entry::peek(&committed.data)?;
+        let Some((mut entry, owner)) = self.queue.pop_entry(origin) else {
+            return Ok((Entry::decode(&committed.data)?, None));
+        };
+        if owner.has_gone() {
+            // The log has either the entry or its replacement, whichever the leader received first.
+            return Ok((Entry::decode(&committed.data)?, Some(owner)));
+        }
+
+        // Reusing the queued entry saves decoding it. Every server must apply the same timestamp,
+        // so take the one that the leader has logged.
+        entry.time_ms = time_ms;
+        Ok((entry, Some(owner)))
+    }
+
+    fn report_exceeded_quotas(&self, applied: &Applied) {
+        let statistics = &self.shared.statistics;
+        for exceeded in &applied.exceeded {
+            log_exceeded_quota(statistics, self.shared.clock, exceeded);
+            // Only the leader counts a quota rejection. If every server counted it, the sum over
+            // all servers would be too high. A server would also count the rejection again when it
+            // replays the log.
+            if exceeded.is_hard && self.proposals.is_leading() {
+                statistics.quota_rejections.add(&exceeded.path);
+            }
+        }
     }
 
     /// Processes the reads and syncs at the front of the queue, up to the next log entry. Returns
@@ -305,6 +351,8 @@ impl Pipeline {
         }
     }
 
+    /// Reports the outcome of an applied entry to its owner, and closes the connection that the
+    /// entry has separated from its session.
     fn complete(
         &mut self,
         entry: &Entry,
@@ -312,6 +360,8 @@ impl Pipeline {
         owner: Option<Owner>,
         deferred: &mut Deferred,
     ) {
+        // This must precede `complete_handshake`, or it would detach the session's new connection
+        // instead of the previous one.
         let ended = self.update_session(entry, &applied.outcome);
         match self.owner_of(&entry.body, &applied.outcome, owner) {
             Some(Owner::Request { submission, form }) => {

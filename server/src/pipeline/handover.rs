@@ -38,6 +38,19 @@ struct Transfer {
     tried: BTreeSet<NodeId>,
 }
 
+impl Transfer {
+    /// Chooses the first of `candidates` that has not been tried in this round, so that one
+    /// unresponsive server cannot use up the time limit. Starts a new round once all were tried.
+    fn next_successor(&mut self, candidates: &[NodeId]) -> Option<NodeId> {
+        if candidates.iter().all(|id| self.tried.contains(id)) {
+            self.tried.clear();
+        }
+        let id = *candidates.iter().find(|id| !self.tried.contains(id))?;
+        self.tried.insert(id);
+        Some(id)
+    }
+}
+
 /// A graceful shutdown in progress.
 #[derive(Debug)]
 struct Shutdown {
@@ -72,6 +85,7 @@ impl Pipeline {
         let Some(transfer) = &mut self.handover.transfer else { return };
         let now = Instant::now();
         let status = self.consensus.status();
+
         let outcome = match (status.role, status.leader) {
             (Role::Leader, _) if now >= transfer.deadline => HandoverOutcome::NoSuccessor,
             // A transfer is in flight. The consensus layer aborts it if it takes too long.
@@ -79,14 +93,10 @@ impl Pipeline {
             (Role::Leader, _) => {
                 let mut candidates = self.consensus.successors();
                 candidates.retain(|id| lock(&self.shared.reachable).contains(id));
-                if candidates.iter().all(|id| transfer.tried.contains(id)) {
-                    transfer.tried.clear();
-                }
-                match candidates.into_iter().find(|id| !transfer.tried.contains(id)) {
+                match transfer.next_successor(&candidates) {
                     Some(id) => {
                         tracing::info!(to = id, "transferring leadership");
                         transfer.has_started = true;
-                        transfer.tried.insert(id);
                         self.consensus.transfer_leader(id);
                         return;
                     }
@@ -99,6 +109,7 @@ impl Pipeline {
             (_, leader) if now >= transfer.deadline => HandoverOutcome::NotLeader(leader),
             _ => return,
         };
+
         tracing::info!("leadership transfer finished: {outcome}");
         self.handover.transfer = None;
         for reply_tx in self.handover.reply_txs.drain(..) {
@@ -123,6 +134,9 @@ impl Pipeline {
         if self.consensus.status().leader.is_none() && self.proposals.route() == Route::Closed {
             return true;
         }
+
+        // Fix the last entry to wait for only once. Otherwise, clients that keep writing would
+        // delay the shutdown until its deadline.
         oldest > *shutdown.last.get_or_insert(self.queue.newest())
     }
 }

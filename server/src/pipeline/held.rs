@@ -117,6 +117,7 @@ impl Pipeline {
         while let Some(HeldRequest { submission, ordered }) = rest.pop_front() {
             self.order(submission, ordered);
             if let Some(held) = self.held.requests.get_mut(&connection) {
+                // If `order` has throttled this request, it must stay ahead of the rest.
                 if let Some(throttled) = held.pop_back() {
                     rest.push_front(throttled);
                 }

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use pinfold_proto::Configuration;
-use pinfold_replication::{Consensus, Error as ConsensusError, NodeId, Role};
+use pinfold_replication::{Consensus, Error as ConsensusError, NodeId, Role, Status};
 use pinfold_state::{Body, Draft, Entry, Origin};
 use pinfold_system::internal::lock;
 use tokio::time::Instant;
@@ -199,10 +199,17 @@ impl Pipeline {
         if !is_valid {
             proposals.route = Route::Closed;
         }
-        if proposals.route != Route::Closed {
-            return;
+
+        if proposals.route == Route::Closed {
+            self.renewals.forget_unconfirmed();
+            self.try_open_route(&status);
         }
-        self.renewals.forget_unconfirmed();
+    }
+
+    /// Opens the route if there is a usable leader, and resends the pending entries to it.
+    fn try_open_route(&mut self, status: &Status) {
+        // Until an entry of this term is applied, a pending entry may still be committed from an
+        // earlier term. Resending it now could apply it twice.
         if self.log.term() != status.term {
             return;
         }
@@ -213,13 +220,15 @@ impl Pipeline {
             _ => return,
         };
         tracing::debug!(term, leader = ?status.leader, "route to the leader is open");
+
         let leaderless = self.timers.leader_found(Instant::now());
         if self.shared.config.is_distributed() {
             self.shared.statistics.elections.add(leaderless.as_millis() as u64);
         }
         // This makes `update_members` call `start_serving_if_ready`.
         self.members.set_changed();
-        // Resend all entries that are still pending.
+
+        // The pending entries include those in `outgoing`, so replace it instead of appending.
         let time_ms = self.time_ms();
         self.proposals.outgoing = self.queue.encode_pending(time_ms);
         self.begin_renewal();
@@ -260,6 +269,7 @@ impl Pipeline {
             self.formation.defer(from, forward);
             return Ok(());
         }
+
         let time_ms = self.time_ms();
         for bytes in forward.entries {
             let origin = match Entry::decode(&bytes) {
@@ -271,6 +281,9 @@ impl Pipeline {
                     break;
                 }
             };
+
+            // A follower resends all of its pending entries after a link failure. Skip those that
+            // were already accepted, and those that would overtake a lost one.
             if self.proposals.forwarded.is_next(forward.term, forward.oldest, origin) {
                 self.proposals.push_to_log(Entry::stamp(&bytes, time_ms)?);
             }
@@ -304,9 +317,16 @@ impl Pipeline {
             }
             Route::Leader { .. } => {}
         }
+
         if proposals.batch.is_empty() || is_held {
             return Ok(());
         }
+        self.propose_batch()
+    }
+
+    /// Passes the batch to the consensus layer, which writes it to the log in its next `advance`.
+    fn propose_batch(&mut self) -> Result<(), ServerError> {
+        let proposals = &mut self.proposals;
         let statistics = &self.shared.statistics;
         statistics.batches.add(proposals.batch.len() as u64);
         if self.shared.config.is_distributed() {
@@ -314,6 +334,7 @@ impl Pipeline {
                 statistics.proposed(entry.len());
             }
         }
+
         match self.consensus.propose(std::mem::take(&mut proposals.batch)) {
             Ok(_) => Ok(()),
             // The batch was not accepted. Entries with a requester are resent to the next leader.

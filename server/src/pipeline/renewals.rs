@@ -111,6 +111,9 @@ impl Pipeline {
         if !self.shared.config.is_distributed() {
             return;
         }
+
+        // Read the clock before sending. The lease must not start later than the leader receives
+        // the report, or it could outlast the time for which the leader keeps the sessions.
         let sent_ms = self.shared.lease.now_ms();
         match self.proposals.route() {
             Route::Closed => return,
@@ -118,7 +121,10 @@ impl Pipeline {
             Route::Leader { id, .. } if self.is_forwarding_stuck(id, sent_ms) => return,
             Route::Leader { id, .. } => self.report_sessions(id),
         }
+
+        // The request must follow the report, so that its answer proves that the report arrived.
         let number = self.request_read_index();
+        // A renewal that is older than a lease can no longer extend it.
         self.renewals
             .pending
             .retain(|renewal| renewal.sent_ms + LEASE.as_millis() as i64 > sent_ms);
@@ -151,7 +157,8 @@ impl Pipeline {
     /// Extends the lease if a renewal has completed.
     pub(super) fn complete_renewals(&mut self) {
         if let Some(sent_ms) = self.renewals.take_complete(self.log.index()) {
-            // After a long lapse, the leader may be expiring the connected sessions.
+            // After a long lapse, the leader may be expiring the connected sessions. Close their
+            // connections first, because the renewal erases the evidence of the lapse.
             self.check_lease();
             self.extend_lease(sent_ms);
         }
@@ -175,6 +182,7 @@ impl Pipeline {
         if !lease.is_lost() {
             return;
         }
+
         if shared.stop_serving() {
             tracing::warn!("the lease has ended because {}; not serving clients", self.diagnose());
             let connections = shared.connections.all();
@@ -183,9 +191,11 @@ impl Pipeline {
                 connection.kill();
             }
         }
+
         let voters = &self.log.membership().voters;
-        let closes_all = 2 * voters.iter().filter(|id| self.hears_from(**id)).count()
-            <= voters.len()
+        let heard = voters.iter().filter(|id| self.hears_from(**id)).count();
+        let has_majority = 2 * heard > voters.len();
+        let closes_all = !has_majority
             || self.renewals.is_stuck()
             || shared.environment.is_planted(Fault::EarlyDisconnect);
         self.sessions.disconnect(shared.clock.now_ms(), |connection| {

@@ -139,6 +139,9 @@ impl Pipeline {
                 (id, password, Body::Attach { password, timeout_ms })
             }
         };
+
+        // The entry may reach the log after the client has given up and resumed the session
+        // elsewhere. With the attachment number, it then fails instead of taking the session back.
         let is_conditional = handshake.session.is_some()
             && !self.shared.environment.is_planted(Fault::LateHandshake);
         let attachment = is_conditional.then_some(handshake.attachment);
@@ -223,22 +226,36 @@ impl Pipeline {
             }
             return None;
         }
+
         // Another server has already used this session ID, so retry with a new one. This can happen
         // if two server IDs have the same low byte.
         if handshake.session.is_none() && applied.outcome != Outcome::SessionOpened {
             let _ = self.shared.pipeline().send(Message::Open(handshake));
             return None;
         }
-        let PendingHandshake { connection, echo_read_only, done, timeout_ms, received, .. } =
-            handshake;
+
         let attachment = match &applied.outcome {
             Outcome::SessionOpened => 0,
             Outcome::SessionAttached { attachment } => *attachment,
             _ => {
-                let _ = done.send(false);
+                let _ = handshake.done.send(false);
                 return None;
             }
         };
+        Some(self.attach_connection(id, attachment, applied, handshake, password))
+    }
+
+    /// Attaches the connection of a successful handshake to its session, and appends the response.
+    fn attach_connection(
+        &mut self,
+        id: i64,
+        attachment: u32,
+        applied: &Applied,
+        handshake: PendingHandshake,
+        password: [u8; 16],
+    ) -> Arc<Connection> {
+        let PendingHandshake { connection, echo_read_only, done, timeout_ms, received, .. } =
+            handshake;
         let now_ms = self.shared.clock.now_ms();
         let statistics = &self.shared.statistics;
         if applied.outcome == Outcome::SessionOpened {
@@ -249,6 +266,9 @@ impl Pipeline {
             statistics.record_response(true, took);
         }
         connection.count_sent(statistics, 1);
+
+        // `done` lets the connection read requests. By then it must have its session, and the
+        // response to the handshake must be first in its output.
         let activity = self.sessions.clock.begin_local(id, timeout_ms, attachment, now_ms);
         connection.begin_session(AttachedSession {
             session_id: id,
@@ -259,11 +279,12 @@ impl Pipeline {
         let response = reply::GrantedSession { session_id: id, password, timeout_ms };
         connection
             .append(|out| reply::connected(out, Some(response), echo_read_only.then_some(false)));
+
         // If the client has already disconnected, the session is left to time out.
         if done.send(true).is_ok() {
             self.sessions.attached.insert(id, connection.clone());
         }
-        Some(connection)
+        connection
     }
 
     /// Makes the session clock match the state, and restarts the timeouts of the remote sessions.
@@ -301,6 +322,7 @@ impl Pipeline {
         if !is_serving {
             return self.sessions.clock.postpone(elapsed_ms, now_ms);
         }
+
         if late_ms > MIN_STALL_MS {
             tracing::warn!(late_ms, "the server was paused; extending all session timeouts");
             self.sessions.clock.postpone(late_ms, now_ms);
@@ -378,11 +400,14 @@ impl Pipeline {
             // this server. Reporting them now would only restart the timeouts of dead clients.
             self.sessions.detached.clear();
         }
+
+        // Include the pending handshakes, which may complete while that lease lasts.
         let opening = self.queue.handshakes().filter(|(_, handshake)| !handshake.done.is_closed());
         let Sessions { attached, detached, clock, .. } = &mut self.sessions;
         let recent = attached.keys().copied().chain(detached.drain(..));
         let sessions = recent.filter(|id| clock.is_local(*id)).chain(opening.map(|(id, _)| id));
         let sessions = sessions.collect();
+
         let report = if is_complete {
             Frame::ConnectedSessions(sessions)
         } else {

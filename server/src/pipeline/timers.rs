@@ -34,10 +34,17 @@ pub(super) struct Timers {
     collection: Instant,
     /// The time of the next renewal of the lease, or `None` on a standalone server.
     renewal: Option<Instant>,
-    /// The time at which to start an election, and the term whose leader has exited.
-    campaign: Option<(Instant, u64)>,
+    campaign: Option<PlannedCampaign>,
     /// The latest tick at which this server had a route to the leader.
     leader_seen: Instant,
+}
+
+/// An election that this server will start because the leader's process has exited.
+#[derive(Clone, Copy, Debug)]
+struct PlannedCampaign {
+    at: Instant,
+    /// The term of the leader that has exited.
+    term: u64,
 }
 
 impl Timers {
@@ -72,7 +79,7 @@ impl Pipeline {
             return Instant::now();
         }
         let next = self.timers.tick.min(self.timers.sessions).min(self.timers.collection);
-        let campaign = self.timers.campaign.map(|(at, _)| at);
+        let campaign = self.timers.campaign.map(|campaign| campaign.at);
         [campaign, self.timers.renewal].into_iter().flatten().fold(next, Instant::min)
     }
 
@@ -86,35 +93,19 @@ impl Pipeline {
         }
         // The health checks count a running sync as time without progress.
         self.shared.heartbeat(self.consensus.store().sync_times().running_since().unwrap_or(now));
+
         if now >= self.timers.tick {
             self.timers.tick = now + self.tick_interval();
-            let sync_time = self.consensus.store().sync_times().sustained(now);
-            self.consensus.set_sync_ticks(sync_time.div_duration_f64(CONSENSUS_TICK) as usize);
-            if self.postpones_election() {
-                self.campaign_after_listening(now)?
-            } else {
-                self.consensus.tick()
-            }
-            if self.proposals.route() != Route::Closed {
-                self.timers.leader_seen = now;
-            }
-            self.check_lease();
-            self.hand_over_if_disk_lags();
-            self.change_members(now)?;
-            self.review_members(now)?;
-            self.provide_snapshot();
-            self.review_followers(now);
-            self.publish_quorum();
-            self.warn_on_quorum_problem(now);
-            // Loading a snapshot changes the size of the state without applying an entry.
-            self.shared.data_limit.record(&self.shared.state());
-            self.shared.data_limit.warn_if_near(self.shared.clock.at_ms(now));
+            self.tick(now)?;
         }
-        if let Some((_, term)) = self.timers.campaign.take_if(|(at, _)| now >= *at)
-            && term == self.consensus.status().term
+
+        // A newer term means that another voter has taken its turn. Do not disrupt its election.
+        if let Some(campaign) = self.timers.campaign.take_if(|campaign| now >= campaign.at)
+            && campaign.term == self.consensus.status().term
         {
             self.consensus.campaign()?;
         }
+
         if now >= self.timers.sessions {
             self.timers.sessions = now + self.timers.interval;
             self.check_sessions();
@@ -129,6 +120,34 @@ impl Pipeline {
             let count = self.collect();
             self.timers.collection = now + self.shared.config.collection_delay(count);
         }
+        Ok(())
+    }
+
+    /// Advances the consensus clock by one tick, and runs the checks that share its interval.
+    fn tick(&mut self, now: Instant) -> Result<(), ServerError> {
+        let sync_time = self.consensus.store().sync_times().sustained(now);
+        self.consensus.set_sync_ticks(sync_time.div_duration_f64(CONSENSUS_TICK) as usize);
+        if self.postpones_election() {
+            self.campaign_after_listening(now)?;
+        } else {
+            self.consensus.tick();
+        }
+        if self.proposals.route() != Route::Closed {
+            self.timers.leader_seen = now;
+        }
+
+        self.check_lease();
+        self.hand_over_if_disk_lags();
+        self.change_members(now)?;
+        self.review_members(now)?;
+        self.provide_snapshot();
+        self.review_followers(now);
+        self.publish_quorum();
+        self.warn_on_quorum_problem(now);
+
+        // Loading a snapshot changes the size of the state without applying an entry.
+        self.shared.data_limit.record(&self.shared.state());
+        self.shared.data_limit.warn_if_near(self.shared.clock.at_ms(now));
         Ok(())
     }
 
@@ -148,22 +167,34 @@ impl Pipeline {
         let status = self.consensus.status();
         let is_leader = role == Role::Leader;
         tracing::info!(?role, term = status.term, "role changed");
+
+        // This discards the batch, so it must precede the entries that a new leader queues.
         self.proposals.begin_term(is_leader.then_some(status.term));
         if self.shared.environment.is_planted(Fault::ElectionRestartsTimeouts) {
             self.sessions.restart_timeouts(self.shared.clock.now_ms());
         }
         if is_leader {
-            self.review_sessions();
-            // A standalone server has no reports to wait for.
-            if !self.shared.config.is_distributed() {
-                self.widen_queue_counters();
-            }
-            self.shared.statistics.leader_since_ms.store(self.shared.clock.now_ms(), Relaxed);
-            self.shared.environment.leads(self.consensus.id(), status.term);
-            let time_ms = self.time_ms();
-            if !self.shared.state().would_overtake_clock(time_ms) {
-                self.proposals.push(&Entry::internal(time_ms, 0, Body::Epoch));
-            }
+            self.begin_leading(status.term);
+        }
+    }
+
+    /// Takes over the duties of the leader after this server has won the election for `term`.
+    fn begin_leading(&mut self, term: u64) {
+        // The followers reported their sessions to the previous leader. Restart those timeouts, or
+        // this server would expire sessions that are alive.
+        self.review_sessions();
+        // A standalone server has no reports to wait for.
+        if !self.shared.config.is_distributed() {
+            self.widen_queue_counters();
+        }
+        self.shared.statistics.leader_since_ms.store(self.shared.clock.now_ms(), Relaxed);
+        self.shared.environment.leads(self.consensus.id(), term);
+
+        // Start a new zxid epoch, unless that would put the zxid ahead of the clock, on which a
+        // restore relies to issue higher zxids.
+        let time_ms = self.time_ms();
+        if !self.shared.state().would_overtake_clock(time_ms) {
+            self.proposals.push(&Entry::internal(time_ms, 0, Body::Epoch));
         }
     }
 
@@ -177,7 +208,8 @@ impl Pipeline {
             let own = self.consensus.id();
             let voters = &self.log.membership().voters;
             let turn = voters.iter().filter(|id| **id <= own && **id != peer).count() as u32;
-            self.timers.campaign = Some((Instant::now() + CAMPAIGN_TURN * turn, status.term));
+            let at = Instant::now() + CAMPAIGN_TURN * turn;
+            self.timers.campaign = Some(PlannedCampaign { at, term: status.term });
         }
     }
 

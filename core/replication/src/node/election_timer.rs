@@ -91,20 +91,25 @@ impl<L: LogStore> RaftNode<L> {
             timer.backoff = 0;
             timer.next_backoff = 0;
         }
+
         let is_leader = raft.state == StateRole::Leader;
         let timeout =
             if is_leader { self.election_ticks } else { raft.randomized_election_timeout() };
         if raft.election_elapsed + 1 < timeout {
+            // The plain timeout does not end with this tick, so the whole extension is left.
             let syncs = if has_leader { SILENT_SYNCS } else { VOTE_SKEW_SYNCS };
             let disk_ticks = (syncs * timer.sync_ticks).min(MAX_DISK_TICKS);
             timer.remaining = timer.backoff.max(disk_ticks);
         } else if timer.remaining == 0 || timer.is_fixed {
+            // The extension is used up, so let `raft` act on the timeout.
             timer.backoff = 0;
         } else if is_leader {
-            // The tick must still send the heartbeats.
+            // The tick must still send the heartbeats, so only cancel its effect on the timeout.
             timer.remaining -= 1;
             raft.election_elapsed -= 1;
         } else {
+            // A tick would start a campaign. The time must still count, because `raft` ignores vote
+            // requests while it has recently heard from a leader.
             timer.remaining -= 1;
             raft.election_elapsed += 1;
             return;

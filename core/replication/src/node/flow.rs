@@ -46,6 +46,7 @@ impl<L: LogStore> RaftNode<L> {
             // The entry was compacted, so `raft` sends a snapshot.
             return self.raw.step(response);
         }
+
         let mut append = Message::default();
         append.set_msg_type(MessageType::MsgAppend);
         append.from = raft.id;
@@ -55,6 +56,7 @@ impl<L: LogStore> RaftNode<L> {
         append.log_term = log_term;
         append.commit = raft.raft_log.committed;
         raft.msgs.push(append);
+
         // `raft` sends nothing to a follower that is waiting for a snapshot.
         self.set_flow(peer, ProgressState::Snapshot, paused);
         let result = self.raw.step(response);
@@ -116,6 +118,7 @@ impl<L: LogStore> RaftNode<L> {
             self.stall = None;
             return;
         }
+
         let mut stall =
             self.stall.take().filter(|stall| stall.commit == commit).unwrap_or_else(|| {
                 let matched = raft.prs().iter().map(|(id, progress)| (*id, progress.matched));
@@ -129,6 +132,22 @@ impl<L: LogStore> RaftNode<L> {
             self.stall = Some(stall);
             return;
         }
+
+        if self.is_obstructing(stall) {
+            tracing::warn!(
+                "stepping down as the leader: followers answer heartbeats but receive no \
+                 entries; check the bandwidth and the MTU of this server's network"
+            );
+            let raft = &mut self.raw.raft;
+            raft.become_follower(raft.term, raft::INVALID_ID);
+        }
+    }
+
+    /// Returns `true` if no quorum has received entries during `stall`, although the active
+    /// followers could elect a leader without this server.
+    fn is_obstructing(&self, stall: Stall) -> bool {
+        let raft = &self.raw.raft;
+        let commit = stall.commit;
         let mut electors = Vec::new();
         let mut supplied = vec![raft.id];
         for (id, matched) in stall.matched.into_iter().filter(|(id, _)| *id != raft.id) {
@@ -144,13 +163,6 @@ impl<L: LogStore> RaftNode<L> {
             }
         }
         let is_quorum = |ids: Vec<u64>| raft.prs().has_quorum(&ids.into_iter().collect());
-        if is_quorum(electors) && !is_quorum(supplied) {
-            tracing::warn!(
-                "stepping down as the leader: followers answer heartbeats but receive no \
-                 entries; check the bandwidth and the MTU of this server's network"
-            );
-            let raft = &mut self.raw.raft;
-            raft.become_follower(raft.term, raft::INVALID_ID);
-        }
+        is_quorum(electors) && !is_quorum(supplied)
     }
 }

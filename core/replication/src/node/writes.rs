@@ -117,9 +117,13 @@ impl<L: LogStore> RaftNode<L> {
         if ready.entries().is_empty() && ready.snapshot().is_empty() {
             self.send_all(take(MessageType::MsgRequestVote), send);
         }
+
         let has_entries = self.write(ready)?;
         // These messages depend only on the term and the vote, which are durable now.
         self.send_all(messages, send);
+
+        // The running sync may have started before this write, so it must wait for the next one. So
+        // must a response without new entries, which may acknowledge earlier ones.
         let batch = self.writes.unsynced.get_or_insert_default();
         batch.ready = ready.number();
         batch.has_entries |= has_entries;
@@ -146,7 +150,12 @@ impl<L: LogStore> RaftNode<L> {
         if batches.iter().flatten().any(|batch| batch.has_entries) {
             self.tail().store.sync()?;
         }
-        batches.into_iter().flatten().try_for_each(|batch| self.acknowledge(batch, send))
+
+        // `raft` must learn of durable writes in order, so the older batch comes first.
+        for batch in batches.into_iter().flatten() {
+            self.acknowledge(batch, send)?;
+        }
+        Ok(())
     }
 
     /// Acknowledges the writes whose sync has ended, and starts the next sync.
@@ -166,6 +175,7 @@ impl<L: LogStore> RaftNode<L> {
         }
     }
 
+    /// Reports `batch` to `raft` and to the leader. It and all earlier batches must be durable.
     fn acknowledge(
         &mut self,
         batch: Batch,
