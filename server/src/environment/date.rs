@@ -1,55 +1,38 @@
 //! Formats timestamps as dates in UTC.
 
+use jiff::SignedDuration;
+use jiff::civil::{DateTime, datetime};
+
+const UNIX_EPOCH: DateTime = datetime(1970, 1, 1, 0, 0, 0, 0);
+/// The period after which the Gregorian calendar repeats, including its weekdays.
+const CYCLE_YEARS: i64 = 400;
+const CYCLE_SECONDS: i64 = 146_097 * 86_400;
+
 /// Formats milliseconds since the Unix epoch like Java's `Date.toString`.
 pub(crate) fn format_java(unix_ms: i64) -> String {
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let seconds = unix_ms.div_euclid(1000);
-    let day = seconds.div_euclid(86_400);
-    let second = seconds.rem_euclid(86_400);
-    let name = DAYS[day.rem_euclid(7) as usize];
-    let (year, month, day_of_month) = calendar(day);
-    format!(
-        "{name} {} {day_of_month:02} {:02}:{:02}:{:02} UTC {year:04}",
-        MONTHS[month - 1],
-        second / 3600,
-        second / 60 % 60,
-        second % 60
-    )
+    let (year, time) = split_year(unix_ms.div_euclid(1000));
+    format!("{} UTC {year:04}", time.strftime("%a %b %d %H:%M:%S"))
 }
 
 /// Formats seconds since the Unix epoch with minute precision, for use in the version string.
 pub(crate) fn format_minutes(unix_time: i64) -> String {
-    let (year, month, day_of_month) = calendar(unix_time.div_euclid(86_400));
-    let minute = unix_time.rem_euclid(86_400) / 60;
-    format!("{year:04}-{month:02}-{day_of_month:02} {:02}:{:02} UTC", minute / 60, minute % 60)
+    let (year, time) = split_year(unix_time);
+    format!("{year:04}-{} UTC", time.strftime("%m-%d %H:%M"))
 }
 
 /// Formats milliseconds since the Unix epoch like the timestamps in ZooKeeper's log.
 pub(crate) fn format_millis(unix_ms: i64) -> String {
-    let seconds = unix_ms.div_euclid(1000);
-    let ms = unix_ms.rem_euclid(1000);
-    let (year, month, day_of_month) = calendar(seconds.div_euclid(86_400));
-    let second = seconds.rem_euclid(86_400);
-    let hour = second / 3600;
-    let minute = second / 60 % 60;
-    let second = second % 60;
-    format!("{year:04}-{month:02}-{day_of_month:02} {hour:02}:{minute:02}:{second:02},{ms:03}")
+    let (year, time) = split_year(unix_ms.div_euclid(1000));
+    format!("{year:04}-{},{:03}", time.strftime("%m-%d %H:%M:%S"), unix_ms.rem_euclid(1000))
 }
 
-/// Converts days since the Unix epoch to a year, month and day. Months and days start at 1.
-fn calendar(day: i64) -> (i64, usize, i64) {
-    // Work in 400-year eras with years that start in March, which puts the leap day last.
-    let shifted = day + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let in_era = shifted.rem_euclid(146_097);
-    let year = (in_era - in_era / 1460 + in_era / 36_524 - in_era / 146_096) / 365;
-    let in_year = in_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * in_year + 2) / 153;
-    let day_of_month = in_year - (153 * month + 2) / 5 + 1;
-    let from_january = (month + 2) % 12;
-    (year + era * 400 + i64::from(from_january < 2), from_january as usize + 1, day_of_month)
+/// Converts seconds since the Unix epoch to a year, and a date that is right except for its year.
+///
+/// `jiff` only supports years of up to four digits, so the date is taken from the first cycle.
+fn split_year(unix_time: i64) -> (i64, DateTime) {
+    let time = UNIX_EPOCH + SignedDuration::from_secs(unix_time.rem_euclid(CYCLE_SECONDS));
+    let year = i64::from(time.year()) + CYCLE_YEARS * unix_time.div_euclid(CYCLE_SECONDS);
+    (year, time)
 }
 
 #[cfg(test)]
@@ -70,5 +53,12 @@ mod tests {
     fn version_dates_have_minute_precision() {
         assert_eq!(format_minutes(1_797_869_519), "2026-12-21 16:11 UTC");
         assert_eq!(format_minutes(951_868_799), "2000-02-29 23:59 UTC");
+    }
+
+    #[test]
+    fn extreme_timestamps_are_formatted() {
+        assert_eq!(format_java(i64::MAX), "Sun Aug 17 07:12:55 UTC 292278994");
+        assert_eq!(format_millis(i64::MIN), "-292275055-05-16 16:47:04,192");
+        assert_eq!(format_minutes(i64::MAX), "292277026596-12-04 15:30 UTC");
     }
 }
