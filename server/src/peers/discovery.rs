@@ -353,3 +353,96 @@ async fn call(acceptor: &Acceptor, hello: Hello, destination: &Destination) -> P
         response => response,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, OnceLock};
+
+    use pinfold_storage::{LogOptions, OsFileSystem};
+    use tokio::io::duplex;
+    use tokio::sync::mpsc::unbounded_channel;
+
+    use super::*;
+    use crate::environment::{Environment, Outgoing, Stream, VirtualListener, World};
+    use crate::peers::cluster_status::ClusterStatus;
+    use crate::peers::connector::Connector;
+
+    const LOOKUP_TIME: Duration = Duration::from_secs(10);
+
+    /// A network with a slow name server, in which server 2 is new and server 3 is absent.
+    #[derive(Debug)]
+    struct SlowLookups {
+        second: Arc<ClusterStatus>,
+    }
+
+    impl World for SlowLookups {
+        fn lookup_time(&self) -> Option<Duration> {
+            Some(LOOKUP_TIME)
+        }
+
+        fn connect<'a>(&'a self, address: &'a str) -> Outgoing<'a> {
+            Box::pin(async move {
+                if address != "zoo2:2888" {
+                    return Err(io::ErrorKind::ConnectionRefused.into());
+                }
+                let (caller, mut called) = duplex(1024);
+                let second = self.second.clone();
+                tokio::spawn(async move {
+                    let hello = Hello::receive(&mut called).await.unwrap();
+                    second.respond(hello).unwrap().send(&mut called).await.unwrap();
+                });
+                Ok(Box::new(caller) as Box<dyn Stream>)
+            })
+        }
+
+        fn bind(&self, _: &str) -> io::Result<Box<dyn VirtualListener>> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        fn wall_ms(&self) -> i64 {
+            0
+        }
+
+        fn fill(&self, buffer: &mut [u8]) {
+            buffer.fill(7);
+        }
+
+        fn run(&self, work: Box<dyn FnOnce() + Send>) {
+            work();
+        }
+
+        fn leads(&self, _: NodeId, _: u64) {}
+
+        fn applied(&self, _: NodeId, _: (u64, u64), _: &[u8], _: i64) {}
+
+        fn state(&self, _: NodeId, _: u64, _: u64) {}
+
+        fn is_planted(&self, _: Fault) -> bool {
+            false
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_lookups_delay_only_the_first_round() {
+        let text = "dataDir=unused\nclientPort=2181\ninitLimit=10\nsyncLimit=5\n\
+                    server.1=zoo1:2888:3888\nserver.2=zoo2:2888:3888\nserver.3=zoo3:2888:3888\n";
+        let config = Config::parse(text, "zoo.cfg").unwrap();
+        let new_server = |id| ClusterStatus::new(id, true, false);
+        let world = Arc::new(SlowLookups { second: Arc::new(new_server(2)) });
+        let environment = Environment::of(world, Arc::new(OsFileSystem), LogOptions::default());
+        let acceptor = Acceptor {
+            id: 1,
+            cluster_status: new_server(1),
+            snapshots: OnceLock::new(),
+            pipeline: unbounded_channel().0,
+            commit_notices: Arc::default(),
+            connector: Connector::open(&config.peer_tls, environment, Duration::ZERO).unwrap(),
+        };
+
+        // The grace period for server 3 spans several rounds.
+        let started = Instant::now();
+        let found = timeout(2 * LOOKUP_TIME, discover(&acceptor, &config, 7)).await;
+        assert_eq!(found.expect("a later round waited for a lookup").cluster, 7);
+        assert!(started.elapsed() >= LOOKUP_TIME + GRACE);
+    }
+}
