@@ -105,9 +105,9 @@ impl AuditLog {
         let Some(file) = &self.file else {
             for AuditLine { text, has_failed } in lines {
                 if *has_failed {
-                    tracing::error!(target: "audit.Slf4jAuditLogger", "{text}")
+                    tracing::error!(target: "audit.Slf4jAuditLogger", "{text}");
                 } else {
-                    tracing::info!(target: "audit.Slf4jAuditLogger", "{text}")
+                    tracing::info!(target: "audit.Slf4jAuditLogger", "{text}");
                 }
             }
             return;
@@ -311,9 +311,9 @@ impl Fields {
         self.0.push('=');
         for ch in value.chars() {
             if ch.is_control() || is_unsafe_to_display(ch) || ch == '\\' {
-                self.0.extend(ch.escape_default())
+                self.0.extend(ch.escape_default());
             } else {
-                self.0.push(ch)
+                self.0.push(ch);
             }
         }
     }

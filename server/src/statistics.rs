@@ -175,9 +175,9 @@ impl Statistics {
     pub(crate) fn record_response(&self, is_write: bool, took: Duration) {
         self.latency.add(took.as_millis() as u64);
         if is_write {
-            self.writes.add_durations(took, 1)
+            self.writes.add_durations(took, 1);
         } else {
-            self.reads.add_durations(took, 1)
+            self.reads.add_durations(took, 1);
         }
     }
 

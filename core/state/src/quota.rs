@@ -80,10 +80,10 @@ impl Quotas {
         let Some(owner) = quota_root(path, LIMITS) else { return };
         self.recharge(owner, |quotas| {
             if exists {
-                quotas.owners.insert(owner.into())
+                quotas.owners.insert(owner.into());
             } else {
-                quotas.owners.remove(owner)
-            };
+                quotas.owners.remove(owner);
+            }
         });
     }
 

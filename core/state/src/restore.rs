@@ -298,10 +298,13 @@ mod tests {
     fn restore_ends_the_sessions_whose_ephemerals_it_changes() {
         let (mut state, image) = with_sessions(4);
         let lock = |path: &str| {
-            let path = path.to_owned();
-            let acl = Acl::open_unsafe();
-            let kind = CreateKind::Plain;
-            Body::Request(Op::Create { path, data: None, acl, flags: 1, kind })
+            Body::Request(Op::Create {
+                path: path.to_owned(),
+                data: None,
+                acl: Acl::open_unsafe(),
+                flags: 1,
+                kind: CreateKind::Plain,
+            })
         };
         apply(&mut state, 2, lock("/before"));
         let prepared = prepare_restore(&image, &state.snapshot(), WALL_MS).unwrap();

@@ -30,12 +30,10 @@ struct CreateParams<'a> {
 impl StateMachine {
     pub(crate) fn write(&mut self, write: &mut Write<'_>, op: &Op) -> Result<OpOutcome, ErrorCode> {
         match op {
-            Op::Create { path, data, acl, flags, kind } => {
-                let data = data.as_deref();
-                let flags = *flags;
-                let kind = *kind;
-                self.create(write, &CreateParams { path, data, acl, flags, kind })
-            }
+            Op::Create { path, data, acl, flags, kind } => self.create(
+                write,
+                &CreateParams { path, data: data.as_deref(), acl, flags: *flags, kind: *kind },
+            ),
             Op::Delete { path, version } => self.delete(write, path, *version),
             Op::SetData { path, data, version } => {
                 self.set_data(write, path, data.as_deref(), *version)

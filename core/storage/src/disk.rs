@@ -83,10 +83,12 @@ impl FileSystem for OsFileSystem {
 
     fn status(&self, path: &Path) -> io::Result<FileStatus> {
         let metadata = fs::metadata(path)?;
-        let device = metadata.dev();
-        let inode = metadata.ino();
-        let size = metadata.len();
-        Ok(FileStatus { device, inode, size, modified: metadata.modified().ok() })
+        Ok(FileStatus {
+            device: metadata.dev(),
+            inode: metadata.ino(),
+            size: metadata.len(),
+            modified: metadata.modified().ok(),
+        })
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

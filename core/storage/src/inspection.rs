@@ -98,10 +98,14 @@ impl Inspection {
 
     /// Returns a view of the backup at `path`, as `manifest` describes it.
     pub(crate) fn of_backup(fs: Arc<dyn FileSystem>, path: &Path, manifest: Manifest) -> Self {
-        let identity = manifest.identity();
-        let log = path.join(datadir::LOG_SUBDIR);
-        let manifest = Some(Arc::new(manifest));
-        Self { fs, path: path.to_owned(), identity, log, manifest, scope: None }
+        Self {
+            fs,
+            path: path.to_owned(),
+            identity: manifest.identity(),
+            log: path.join(datadir::LOG_SUBDIR),
+            manifest: Some(Arc::new(manifest)),
+            scope: None,
+        }
     }
 
     /// Returns the ranges that the manifest of a backup lists, oldest first. Returns `None` if the

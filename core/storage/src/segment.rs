@@ -14,8 +14,8 @@ const MAGIC: &[u8; 8] = b"PINFLOG1";
 /// The size of the segment header that precedes the first record, in bytes.
 pub(crate) const HEADER: u32 = 64;
 
-/// The terminator, which is written after the last record. A reader sees it as a record
-/// length of zero.
+/// The terminator, which is written after the last record. A reader sees it as a record length of
+/// zero.
 ///
 /// The rest of the file contains either zeros or, if the file was reused, stale data from an
 /// earlier segment.

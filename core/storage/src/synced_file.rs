@@ -214,7 +214,7 @@ fn read_slots(fs: &dyn FileSystem, dir: &Path) -> Result<[Option<Marked>; 2]> {
 }
 
 fn unreadable(dir: &Path) -> Error {
-    Error::corrupt(&dir.join(MARK_FILE), 0, "the sync mark is unreadable")
+    Error::corrupt(&dir.join(SYNCED_FILE), 0, "the sync mark is unreadable")
 }
 
 #[cfg(test)]

@@ -173,7 +173,7 @@ impl DataLimit {
             }
             if !is_repeated {
                 pending.bytes += growth.added;
-                for acls in growth.acls {
+                if let Some(acls) = growth.acls {
                     pending.acls.push_front(acls);
                 }
                 pending.acls.truncate(MAX_PENDING_ACLS);

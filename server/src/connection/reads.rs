@@ -89,15 +89,7 @@ impl ReadContext<'_> {
                 self.ok(|out| reply::put_data(out, data.as_ref(), &stat));
             }
             Read::GetChildren { path, watch, with_stat } => {
-                let (children, stat) = self.state.get_children(&path, self.ids)?;
-                self.arm(watch, OneShot::Child, &path)?;
-                self.ok(|out| {
-                    if with_stat {
-                        jute::write(out, &(children, stat))
-                    } else {
-                        jute::write(out, &children)
-                    }
-                });
+                self.children(&path, watch, with_stat)?;
             }
             Read::GetChildRange { path, range } => {
                 let reply = self.state.get_child_range(&path, &range, self.ids)?;
@@ -141,6 +133,19 @@ impl ReadContext<'_> {
                 self.ok(|out| MultiResponse { results }.encode(out));
             }
         }
+        Ok(())
+    }
+
+    fn children(&self, path: &str, watch: bool, with_stat: bool) -> Result<(), ErrorCode> {
+        let (children, stat) = self.state.get_children(path, self.ids)?;
+        self.arm(watch, OneShot::Child, path)?;
+        self.ok(|out| {
+            if with_stat {
+                jute::write(out, &(children, stat));
+            } else {
+                jute::write(out, &children);
+            }
+        });
         Ok(())
     }
 

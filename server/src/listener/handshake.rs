@@ -179,7 +179,7 @@ async fn open_replicated(
 /// Completes if the client closes the connection without sending anything after its handshake.
 async fn hang_up(input: &mut Input<'_, impl AsyncRead + Unpin>) {
     if !input.receiver.buffered().is_empty() || input.receiver.read().await != Received::Closed {
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
 

@@ -57,13 +57,11 @@ pub(super) struct Receiver<'a, R> {
 
 impl<'a, R> Receiver<'a, R> {
     pub(super) fn new(socket: R, max_frame: usize, memory: &'a RequestMemory) -> Self {
-        let frames = FrameDecoder { max: max_frame };
-        let charge = memory.charge();
         Receiver {
             socket,
-            frames,
+            frames: FrameDecoder { max: max_frame },
             buffer: BytesMut::new(),
-            charge,
+            charge: memory.charge(),
             memory,
             turn: None,
             window: None,

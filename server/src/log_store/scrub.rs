@@ -131,7 +131,7 @@ impl DiskLog {
         let mut cursor = match scrubber.snapshots.try_lock() {
             Ok(cursor) => cursor,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            // The previous step is still reading a snapshot.
+            // The previous step is still running.
             Err(TryLockError::WouldBlock) => return None,
         };
         scrubber.next_step = now + STEP_INTERVAL;

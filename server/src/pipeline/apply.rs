@@ -48,9 +48,11 @@ pub(super) struct AppliedLog {
 impl AppliedLog {
     /// Creates the tracker for a freshly restored state. `term` is the term of its last entry.
     pub(super) fn new(consensus: &impl Consensus, term: u64) -> AppliedLog {
-        let index = consensus.status().applied;
-        let membership = consensus.membership();
-        let last = SnapshotMeta { index, term, membership };
+        let last = SnapshotMeta {
+            index: consensus.status().applied,
+            term,
+            membership: consensus.membership(),
+        };
         AppliedLog { last, committed: VecDeque::new(), is_behind: false }
     }
 

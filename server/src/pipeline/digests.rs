@@ -158,9 +158,7 @@ mod tests {
     use super::*;
 
     fn members(voters: &[NodeId], learners: &[NodeId]) -> Membership {
-        let voters = voters.to_vec();
-        let learners = learners.to_vec();
-        Membership { voters, learners, ..Membership::default() }
+        Membership { voters: voters.to_vec(), learners: learners.to_vec(), ..Membership::default() }
     }
 
     fn at(index: u64, digest: u64) -> Checkpoint {

@@ -135,8 +135,8 @@ impl Pipeline {
             return true;
         }
 
-        // Fix the last entry to wait for only once. Otherwise, clients that keep writing would
-        // delay the shutdown until its deadline.
+        // Entries that arrive from now on are not awaited. Otherwise, clients that keep writing
+        // would delay the shutdown until its deadline.
         oldest > *shutdown.last.get_or_insert(self.queue.newest())
     }
 }

@@ -401,7 +401,7 @@ impl Pipeline {
             self.sessions.detached.clear();
         }
 
-        // Include the pending handshakes, which may complete while that lease lasts.
+        // Include the pending handshakes, which may complete during the next lease.
         let opening = self.queue.handshakes().filter(|(_, handshake)| !handshake.done.is_closed());
         let Sessions { attached, detached, clock, .. } = &mut self.sessions;
         let recent = attached.keys().copied().chain(detached.drain(..));

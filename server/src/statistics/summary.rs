@@ -153,7 +153,7 @@ impl Quantiles {
     pub(crate) fn reset(&self) {
         self.summary.reset();
         self.total_us.store(0, Relaxed);
-        for bucket in &self.buckets {
+        for bucket in self.buckets.iter() {
             bucket.store(0, Relaxed);
         }
     }

@@ -133,10 +133,12 @@ impl ChildRange {
 
     /// Returns the range of up to `limit` children that follow `bound` in the given order.
     pub fn new(bound: &str, limit: u16, is_descending: bool) -> ChildRange {
-        let tag = ChildRange::TAG;
-        let bound = bound.to_owned();
-        let limit = limit.into();
-        ChildRange { tag, bound, limit, is_descending }
+        ChildRange {
+            tag: ChildRange::TAG,
+            bound: bound.to_owned(),
+            limit: limit.into(),
+            is_descending,
+        }
     }
 
     /// Decodes the bytes after a [`GetChildrenRequest`]. Returns `None` if they are not a range.

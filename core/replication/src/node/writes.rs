@@ -122,8 +122,8 @@ impl<L: LogStore> RaftNode<L> {
         // These messages depend only on the term and the vote, which are durable now.
         self.send_all(messages, send);
 
-        // The running sync may have started before this write, so it must wait for the next one. So
-        // must a response without new entries, which may acknowledge earlier ones.
+        // A running sync does not cover this write, so add it to the next batch. Responses join
+        // that batch even if nothing was written, because they may acknowledge earlier entries.
         let batch = self.writes.unsynced.get_or_insert_default();
         batch.ready = ready.number();
         batch.has_entries |= has_entries;

@@ -86,10 +86,13 @@ fn state(data: &str, acl: Vec<Acl>, time_ms: i64, timeout_ms: i32) -> StateMachi
     let mut machine = StateMachine::new();
     let open = Body::CreateSession { password: [3; 16], timeout_ms };
     machine.apply(&Entry::internal(1, 1, open));
-    let data = Some(Bytes::from(data.to_owned()));
-    let path = "/n".to_owned();
-    let kind = CreateKind::Plain;
-    let create = Op::Create { path, data, acl, flags: 0, kind };
+    let create = Op::Create {
+        path: "/n".to_owned(),
+        data: Some(Bytes::from(data.to_owned())),
+        acl,
+        flags: 0,
+        kind: CreateKind::Plain,
+    };
     machine.apply(&Entry::internal(time_ms, 1, Body::Request(create)));
     machine
 }

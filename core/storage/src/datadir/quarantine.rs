@@ -35,9 +35,13 @@ impl Quarantine {
     pub(crate) fn new(fs: Arc<dyn FileSystem>, data_dir: &Path, log_dir: Option<&Path>) -> Self {
         let earlier = [data_dir].into_iter().chain(log_dir).flat_map(|root| list(&*fs, root));
         let number = earlier.map(|(number, _)| number).max().unwrap_or(0) + 1;
-        let data_dir = data_dir.to_owned();
-        let log_dir = log_dir.map(Path::to_owned);
-        Quarantine { fs, data_dir, log_dir, number, used: BTreeSet::new() }
+        Quarantine {
+            fs,
+            data_dir: data_dir.to_owned(),
+            log_dir: log_dir.map(Path::to_owned),
+            number,
+            used: BTreeSet::new(),
+        }
     }
 
     fn name(&self) -> String {

@@ -261,10 +261,13 @@ fn cluster_of(directory: &Path) -> String {
 fn state_with_old_queue() -> StateMachine {
     let mut state = old_state(free_port(), 4000);
     for path in ["/q", "/q/tasks", "/q/assign", "/q/results", "/q/dead"] {
-        let path = path.to_owned();
-        let acl = Acl::open_unsafe();
-        let kind = CreateKind::Plain;
-        let create = Op::Create { path, data: None, acl, flags: 0, kind };
+        let create = Op::Create {
+            path: path.to_owned(),
+            data: None,
+            acl: Acl::open_unsafe(),
+            flags: 0,
+            kind: CreateKind::Plain,
+        };
         state.apply(&Entry::internal(1, SESSION, Body::Request(create)));
     }
     // Each call uses half of the remaining numbers.
