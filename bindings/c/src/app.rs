@@ -38,13 +38,13 @@ thread_local! {
 pub(crate) struct App {
     glue: glue::App,
     catches_signals: bool,
-    state: Mutex<State>,
+    state: Mutex<WorkerState>,
     should_stop: AtomicBool,
     /// Opens when the App has been freed, and its worker is not running.
     idle: Arc<Latch>,
 }
 
-struct State {
+struct WorkerState {
     handlers: BTreeMap<String, Arc<Handler>>,
     is_working: bool,
     /// Keeps [`App::idle`] closed. A running worker holds a clone. It is `None` once the App has
@@ -130,7 +130,8 @@ pub extern "C" fn pinfold_app_new(
         drop(blocked);
         let (idle, opener) = Latch::new();
         let in_use = Some(Arc::new(opener));
-        let state = Mutex::new(State { handlers: BTreeMap::new(), is_working: false, in_use });
+        let state =
+            Mutex::new(WorkerState { handlers: BTreeMap::new(), is_working: false, in_use });
         let catches_signals = raw.leave_signals == 0;
         let should_stop = AtomicBool::new(false);
         *target =
@@ -307,7 +308,7 @@ pub extern "C" fn pinfold_app_submit_many(
         let target = ids.map(|ids| ids.write(std::ptr::null_mut()));
         let app = registry::get::<App>(app)?.glue.clone();
         let name = name.required("name")?;
-        let calls = registry::get::<Json>(calls)?.to_outputs().filter(|it| it.len() == count);
+        let calls = registry::get::<Json>(calls)?.to_outputs().filter(|calls| calls.len() == count);
         let calls = calls.ok_or_else(|| {
             Failure::argument(format!("calls must be an array of {count} arrays of arguments"))
         })?;

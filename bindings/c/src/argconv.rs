@@ -178,7 +178,9 @@ impl CPayloads {
         limit: SizeLimit,
     ) -> Result<Vec<Bytes>, Failure> {
         let buffers = borrow_array(self.0, count, name)?;
-        buffers.iter().try_for_each(|buffer| limit.check(buffer.length, name))?;
+        for buffer in buffers {
+            limit.check(buffer.length, name)?;
+        }
         buffers
             .iter()
             .map(|buffer| CBytes(buffer.data).copied(buffer.length, name, limit))

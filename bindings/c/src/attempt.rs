@@ -217,7 +217,8 @@ pub extern "C" fn pinfold_attempt_check_args(
             Failure::argument(format!("invalid types {types:?}: use the letters insbao* and one |"))
         })?;
         let args = &attempt.args.json;
-        let Some(problem) = args.inspect(|it| mismatch(it.as_array()?, &expected, required.len()))
+        let Some(problem) =
+            args.inspect(|given| mismatch(given.as_array()?, &expected, required.len()))
         else {
             args.end_audit();
             return Ok(());

@@ -157,7 +157,10 @@ impl Listener {
         details: Option<AttemptDetails>,
     ) -> Result<(), Failure> {
         if let RecipeCallback::States(_, on_error) = self.callback {
-            return event.error.as_ref().map_or(Ok(()), |it| self.call_with_error(on_error, it));
+            return event
+                .error
+                .as_ref()
+                .map_or(Ok(()), |error| self.call_with_error(on_error, error));
         }
         let Some(callback) = self.function() else { return Ok(()) };
         let task = c_string(&event.task);

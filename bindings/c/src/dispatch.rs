@@ -104,7 +104,11 @@ impl HandleType for Client {
 /// Call this function before blocking. The thread might otherwise wait for a request that is still
 /// in a buffer.
 pub(crate) fn flush_batches() {
-    ACTIVE_CLIENTS.with_borrow(|clients| clients.iter().for_each(|client| client.glue.end_turn()));
+    ACTIVE_CLIENTS.with_borrow(|clients| {
+        for client in clients {
+            client.glue.end_turn();
+        }
+    });
 }
 
 /// Returns `true` if this thread is running a callback of any client.
@@ -114,7 +118,8 @@ fn is_in_any_callback() -> bool {
 
 /// Returns `true` if the notice of a loss waits for a callback that is running on this thread.
 fn is_delaying_loss() -> bool {
-    let has_loss = |it: &ActiveClient| it.drained_losses.get() > 0 || it.glue.has_losses();
+    let has_loss =
+        |client: &ActiveClient| client.drained_losses.get() > 0 || client.glue.has_losses();
     ACTIVE_CLIENTS.with_borrow(|clients| clients.iter().any(has_loss))
 }
 
@@ -302,7 +307,7 @@ impl Client {
         let mut tables = lock(&self.tables);
         let running = tables.running();
         let has_thread = !self.is_polled;
-        let (id, needs_mark) = match removed {
+        let (id, needs_barrier) = match removed {
             Removed::Watcher(id) | Removed::Listener(id) if running == Some(id) => (id, false),
             Removed::Listener(id) if has_thread && tables.has_listener(id) => (id, false),
             // The last events of the watchers are in the inbox by now.
@@ -313,7 +318,7 @@ impl Client {
         };
         let ended = tables.add_waiter(id);
         drop(tables);
-        if needs_mark {
+        if needs_barrier {
             self.glue.mark(id);
         }
         if !ended.wait(timeout) {
@@ -349,11 +354,14 @@ impl Client {
         let mut items = VecDeque::from(self.glue.drain(batch_size));
         let mut count = 0;
         let mut urgent = 0;
-        let count_losses = |items: &VecDeque<Item>| items.iter().filter(|it| is_loss(it)).count();
+        let count_losses =
+            |items: &VecDeque<Item>| items.iter().filter(|item| is_loss(item)).count();
         let losses = Rc::new(Cell::new(count_losses(&items)));
-        let address = std::ptr::from_ref(self).addr();
-        let glue = self.glue.clone();
-        let active = ActiveClient { address, glue, drained_losses: losses.clone() };
+        let active = ActiveClient {
+            address: std::ptr::from_ref(self).addr(),
+            glue: self.glue.clone(),
+            drained_losses: losses.clone(),
+        };
         ACTIVE_CLIENTS.with_borrow_mut(|clients| clients.push(active));
         let mut last_flush = Instant::now();
         let mut failed = None;
@@ -395,7 +403,8 @@ impl Client {
                     // After an error, the watch's last event reports the cause.
                     return result.map_or(Ok(()), |state| self.deliver_state(request.watch, state));
                 }
-                let completion = self.complete(ticket, result.as_ref().err().map(|it| it.code));
+                let completion =
+                    self.complete(ticket, result.as_ref().err().map(|error| error.code));
                 self.destroy_replaced_watchers(ticket);
                 let Some(completion) = completion.filter(Completion::has_callback) else {
                     return Ok(());
@@ -418,11 +427,14 @@ impl Client {
                 let details = (event.kind == RecipeEventKind::Assigned)
                     .then(|| self.glue.task_details(recipe, &event.task, event.token))
                     .flatten();
-                let result = listener.map_or(Ok(()), |it| it.call(recipe, &event, details));
+                let result =
+                    listener.map_or(Ok(()), |listener| listener.call(recipe, &event, details));
                 if KEEPS_SLOT.replace(outer) == Some(false) {
                     self.glue.free_slot(recipe, &event.task, event.token);
                 }
-                if let (Err(failure), RecipeEventKind::Assigned) = (&result, event.kind) {
+                if let Err(failure) = &result
+                    && event.kind == RecipeEventKind::Assigned
+                {
                     self.fail_task(recipe, &event, failure)?;
                 }
                 result
@@ -481,14 +493,10 @@ impl Client {
     /// Returns an error unless the client is in poll mode.
     pub(crate) fn require_poll_mode(&self) -> Result<(), Failure> {
         if self.is_polled {
-            Ok(())
-        } else {
-            Err(Failure::new(
-                INVALID_ARGUMENT,
-                "the client is in thread mode; \
-                 open it with PINFOLD_CALLBACKS_POLL to poll it",
-            ))
+            return Ok(());
         }
+        let text = "the client is in thread mode; open it with PINFOLD_CALLBACKS_POLL to poll it";
+        Err(Failure::new(INVALID_ARGUMENT, text))
     }
 
     /// Delivers all remaining items if the handle has been freed in poll mode. The application can

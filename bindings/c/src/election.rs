@@ -120,7 +120,7 @@ pub extern "C" fn pinfold_election_run(
         let is_requested = lock(&client.election_stops).entry(path.clone()).or_default().clone();
         let stop = Arc::new(Stop { is_requested, signals: signals.clone() });
         let watched = Arc::downgrade(&stop);
-        glue.stop_election_when(terms, move || watched.upgrade().is_some_and(|it| it.is_due()));
+        glue.stop_election_when(terms, move || watched.upgrade().is_some_and(|stop| stop.is_due()));
         let outcome = lead_terms(glue, handle, terms, &stop, |term| lead(user_data, term));
         // This fails only if the client is closed, which also resigns.
         let _ = op("election_end_terms", terms).and_then(|end| glue.call(end, None));

@@ -60,9 +60,9 @@ impl Failure {
     /// has a log callback, and printed to standard error otherwise.
     pub(crate) fn report(&self) {
         if HAS_LOG_LISTENER.load(Ordering::Relaxed) {
-            tracing::error!(target: "pinfold_callbacks", "{}", self.message.to_string_lossy())
+            tracing::error!(target: "pinfold_callbacks", "{}", self.message.to_string_lossy());
         } else {
-            self.print()
+            self.print();
         }
     }
 
@@ -84,7 +84,8 @@ impl Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         // C programs print the name of the status themselves.
-        let message = error.message.strip_prefix(error.name).and_then(|it| it.strip_prefix(": "));
+        let message =
+            error.message.strip_prefix(error.name).and_then(|rest| rest.strip_prefix(": "));
         Failure {
             code: error.code,
             message: c_string(message.unwrap_or(&error.message)),

@@ -24,14 +24,14 @@ const MAX_DEPTH: usize = 128;
 
 /// The state behind a `pinfold_json_t` handle. It holds a JSON document, and owns the strings that
 /// we have returned to the C caller.
-pub(crate) struct Json(Mutex<State>);
+pub(crate) struct Json(Mutex<Document>);
 
 impl HandleType for Json {
     type Opaque = pinfold_json_t;
     const NAME: &'static str = "JSON document";
 }
 
-struct State {
+struct Document {
     value: Value,
     /// NUL-terminated copies of the texts that have been returned to C, by JSON pointer.
     texts: FxHashMap<(String, View), Box<[u8]>>,
@@ -62,7 +62,7 @@ pub(crate) enum Access {
     Write,
 }
 
-impl State {
+impl Document {
     /// Returns the outputs at and below `pointer`, with the rest of their own pointers.
     fn outputs_below(&self, pointer: &str) -> Vec<(String, app::Job<Value>)> {
         let exact = self.outputs.get_key_value(pointer);
@@ -80,7 +80,9 @@ impl State {
             let below =
                 self.outputs_below(&pointer).into_iter().map(|(at, _)| pointer.clone() + &at);
             let above = pointer.match_indices('/').map(|(end, _)| pointer[..end].to_owned());
-            below.chain(above).for_each(|replaced| drop(self.outputs.remove(&replaced)));
+            for replaced in below.chain(above) {
+                self.outputs.remove(&replaced);
+            }
         }
         self.outputs.extend(outputs.into_iter().map(|(at, job)| (pointer.clone() + &at, job)));
         self.texts.clear();
@@ -95,8 +97,15 @@ type Fragment = (Value, Vec<(String, app::Job<Value>)>);
 
 impl Json {
     pub(crate) fn new(value: Value, audited: Option<Access>) -> Arc<Json> {
-        let (texts, keys, encoded, outputs, failures) = Default::default();
-        let state = State { value, texts, keys, encoded, outputs, audited, failures };
+        let state = Document {
+            value,
+            texts: FxHashMap::default(),
+            keys: FxHashMap::default(),
+            encoded: Vec::new(),
+            outputs: BTreeMap::new(),
+            audited,
+            failures: BTreeMap::new(),
+        };
         Arc::new(Json(Mutex::new(state)))
     }
 
@@ -137,20 +146,24 @@ impl Json {
         &self,
         access: Access,
         pointer: CText,
-        apply: impl FnOnce(&mut State, &str) -> Result<T, Failure>,
+        apply: impl FnOnce(&mut Document, &str) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let pointer = pointer.required("pointer");
         let mut state = self.state();
         let outcome = pointer.as_ref().map_err(Failure::clone).and_then(|at| apply(&mut state, at));
         match &outcome {
             _ if state.audited != Some(access) => {}
-            Ok(_) => drop(state.failures.remove(&pointer.ok())),
-            Err(error) => _ = state.failures.entry(pointer.ok()).or_insert_with(|| error.text()),
+            Ok(_) => {
+                state.failures.remove(&pointer.ok());
+            }
+            Err(error) => {
+                state.failures.entry(pointer.ok()).or_insert_with(|| error.text());
+            }
         }
         outcome
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, Document> {
         lock(&self.0)
     }
 }
@@ -380,7 +393,7 @@ pub extern "C" fn pinfold_json_text(
 ) -> *const c_char {
     let text = || {
         registry::get::<Json>(json)?.access(Access::Read, pointer, |state, pointer| {
-            let State { value, texts, .. } = state;
+            let Document { value, texts, .. } = state;
             let text = find(value, pointer, "a string", Value::as_str)?;
             let copy = texts.entry((pointer.to_owned(), View::Text));
             Ok((copy.or_insert_with(|| terminated(text.as_bytes())).as_ptr(), text.len()))
@@ -610,7 +623,7 @@ pub extern "C" fn pinfold_json_encode(
 ) -> *const c_char {
     let text = || {
         let json = registry::get::<Json>(json)?;
-        let State { value, encoded, .. } = &mut *json.state();
+        let Document { value, encoded, .. } = &mut *json.state();
         if encoded.is_empty() {
             *encoded = value.to_string().into_bytes();
             encoded.push(0);

@@ -19,11 +19,11 @@ pub(crate) struct PartResult {
 impl From<&MultiResult> for PartResult {
     fn from(result: &MultiResult) -> PartResult {
         match result {
-            MultiResult::Created { path, stat } => {
-                let path = Some(c_string(path));
-                let stat = Some(stat.into());
-                PartResult { path, stat, ..PartResult::default() }
-            }
+            MultiResult::Created { path, stat } => PartResult {
+                path: Some(c_string(path)),
+                stat: Some(stat.into()),
+                ..PartResult::default()
+            },
             MultiResult::Stat(stat) => {
                 PartResult { stat: Some(stat.into()), ..PartResult::default() }
             }

@@ -48,9 +48,12 @@ static ROOT_TABLE: OnceLock<Table> = OnceLock::new();
 
 impl Table {
     fn new() -> Table {
-        let process = Owner::this_process();
-        let first_handle = NEXT_HANDLE.load(Ordering::Relaxed);
-        Table { process, first_handle, objects: RwLock::default(), next: OnceLock::new() }
+        Table {
+            process: Owner::this_process(),
+            first_handle: NEXT_HANDLE.load(Ordering::Relaxed),
+            objects: RwLock::default(),
+            next: OnceLock::new(),
+        }
     }
 
     /// Returns the table of the current process, creating it if necessary.

@@ -336,7 +336,9 @@ pub extern "C" fn pinfold_reply_stat(
 
 pub(crate) fn copy_out<T>(value: Option<T>, target: Option<&mut MaybeUninit<T>>) -> i32 {
     let found = value.is_some();
-    if let (Some(value), Some(target)) = (value, target) {
+    if let Some(value) = value
+        && let Some(target) = target
+    {
         target.write(value);
     }
     found.into()

@@ -26,7 +26,9 @@ impl BlockedSignals {
     /// Blocks every signal except those in `UNBLOCKED`.
     pub(crate) fn block() -> BlockedSignals {
         let mut signals = SigSet::all();
-        UNBLOCKED.into_iter().for_each(|signal| signals.remove(signal));
+        for signal in UNBLOCKED {
+            signals.remove(signal);
+        }
         BlockedSignals(signals.thread_swap_mask(SigmaskHow::SIG_BLOCK).ok())
     }
 

@@ -74,8 +74,8 @@ impl Api {
 
     /// Returns the variants of the named enumeration, or an empty slice if the name is unknown.
     pub fn variants(&self, enumeration: &str) -> &'static [Variant] {
-        let found = self.enums.iter().find(|one| one.name == enumeration);
-        found.map_or(&[], |one| one.variants)
+        let found = self.enums.iter().find(|entry| entry.name == enumeration);
+        found.map_or(&[], |entry| entry.variants)
     }
 }
 
@@ -348,10 +348,14 @@ mod tests {
     fn operation_names_and_error_codes_are_unique() {
         let mut names: Vec<_> = all_operations().map(|op| op.name).collect();
         names.sort_unstable();
-        names.windows(2).for_each(|pair| assert_ne!(pair[0], pair[1]));
+        for pair in names.windows(2) {
+            assert_ne!(pair[0], pair[1]);
+        }
         let mut codes: Vec<_> = API.errors.iter().map(|error| error.code).collect();
         codes.sort_unstable();
-        codes.windows(2).for_each(|pair| assert_ne!(pair[0], pair[1]));
+        for pair in codes.windows(2) {
+            assert_ne!(pair[0], pair[1]);
+        }
     }
 
     #[test]

@@ -113,8 +113,10 @@ impl Argument {
     /// An enum variant becomes its name. Bytes become a string if they are valid UTF-8, and an
     /// array of numbers otherwise.
     pub(crate) fn to_json(&self, arg: &Arg) -> Json {
-        let bytes = |it: &Bytes| str::from_utf8(it).map_or_else(|_| json!(it[..]), Json::from);
-        let entry = |it: &Acl| json!({"perms": it.perms, "scheme": it.id.scheme, "id": it.id.id});
+        let bytes =
+            |data: &Bytes| str::from_utf8(data).map_or_else(|_| json!(data[..]), Json::from);
+        let entry =
+            |acl: &Acl| json!({"perms": acl.perms, "scheme": acl.id.scheme, "id": acl.id.id});
         match self {
             // No option has one of these types.
             Argument::Absent | Argument::MultiOps(_) | Argument::Template(_) => Json::Null,

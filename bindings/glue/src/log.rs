@@ -91,12 +91,12 @@ impl LogRecord {
 #[derive(Debug)]
 pub struct Log {
     owner: Owner,
-    state: Mutex<State>,
+    state: Mutex<LogState>,
     filled: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct LogState {
     records: VecDeque<LogRecord>,
     waker: Option<Arc<Waker>>,
     /// The number of listeners registered with [`Log::set_listener`] so far. Only the latest one
@@ -126,9 +126,11 @@ impl Log {
     }
 
     fn new() -> Arc<Log> {
-        let state = Mutex::default();
-        let filled = Condvar::new();
-        Arc::new(Log { owner: Owner::this_process(), state, filled })
+        Arc::new(Log {
+            owner: Owner::this_process(),
+            state: Mutex::default(),
+            filled: Condvar::new(),
+        })
     }
 
     /// Returns the log that prints to standard error. It prints on its own thread, because a write
@@ -148,7 +150,7 @@ impl Log {
         log
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, LogState> {
         lock(&self.state)
     }
 
@@ -176,7 +178,7 @@ impl Log {
     /// Returns the next record, or `None` if no record arrives within `timeout`.
     pub fn next(&self, timeout: Duration) -> Option<LogRecord> {
         let state = self.state();
-        let is_idle = |state: &mut State| state.records.is_empty() && !state.is_ended;
+        let is_idle = |state: &mut LogState| state.records.is_empty() && !state.is_ended;
         let waited = self.filled.wait_timeout_while(state, timeout, is_idle);
         ignore_poison(waited).0.records.pop_front()
     }
@@ -222,7 +224,7 @@ impl Log {
     }
 
     /// Asks the current listener to end, and returns the next generation.
-    fn replace_listener(&self, update: impl FnOnce(&mut State)) -> u64 {
+    fn replace_listener(&self, update: impl FnOnce(&mut LogState)) -> u64 {
         let mut state = self.state();
         state.listener_generation += 1;
         update(&mut state);
@@ -237,15 +239,17 @@ impl Log {
 
     fn wait_for_listeners_before(&self, generation: u64) {
         if !IS_LISTENER_THREAD.get() {
-            let is_live = |state: &mut State| state.live_listeners.range(..generation).count() > 0;
+            let is_live =
+                |state: &mut LogState| state.live_listeners.range(..generation).count() > 0;
             drop(self.filled.wait_while(self.state(), is_live));
         }
     }
 
     /// Blocks until the next record arrives. Returns `None` once the listener has been replaced.
     fn next_for(&self, generation: u64) -> Option<LogRecord> {
-        let is_idle =
-            |state: &mut State| state.listener_generation == generation && state.records.is_empty();
+        let is_idle = |state: &mut LogState| {
+            state.listener_generation == generation && state.records.is_empty()
+        };
         let waited = self.filled.wait_while(self.state(), is_idle);
         let mut state = ignore_poison(waited);
         if state.listener_generation == generation { state.records.pop_front() } else { None }
@@ -274,10 +278,11 @@ impl Subscriber for Recorder {
         let target = metadata.target();
         // Don't record the log events for failed task attempts. The binding reports those failures
         // itself, because it has the original exception.
-        match target.starts_with("pinfold") && target != FAILED_ATTEMPT {
+        if target.starts_with("pinfold") && target != FAILED_ATTEMPT {
             // The level can change at run time, so `tracing` must not cache the decision.
-            true => Interest::sometimes(),
-            false => Interest::never(),
+            Interest::sometimes()
+        } else {
+            Interest::never()
         }
     }
 
@@ -321,9 +326,9 @@ fn escape_controls(message: &str) -> String {
     let mut escaped = String::with_capacity(message.len());
     for character in message.chars() {
         if character.is_control() && !matches!(character, '\n' | '\t') {
-            escaped.extend(character.escape_default())
+            escaped.extend(character.escape_default());
         } else {
-            escaped.push(character)
+            escaped.push(character);
         }
     }
     escaped

@@ -342,7 +342,11 @@ impl Recipes {
             // Report the recipe as ended even after a failure or timeout. Closing the session
             // cleans up whatever is left.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
-            if is_hold { self.services.mark_ended(recipe) } else { self.emit_ended(recipe, None) }
+            if is_hold {
+                self.services.record_end(recipe);
+            } else {
+                self.emit_ended(recipe, None);
+            }
         });
         // An aborted `claim` operation may also have taken a task that only this session can return
         // without using an attempt.
@@ -482,7 +486,7 @@ impl Recipes {
         if let Some(recipe) = value.handle() {
             if let Some(running) = lock(&self.running).remove(&recipe) {
                 self.runtime.spawn(running.end());
-                self.services.mark_ended(recipe);
+                self.services.record_end(recipe);
             }
         } else if value.is_dequeued() {
             self.put_back(value);
@@ -491,9 +495,9 @@ impl Recipes {
 
     fn emit(&self, recipe: u64, event: RecipeEvent) {
         if event.kind.is_loss() {
-            self.inbox.push_loss(recipe, event)
+            self.inbox.push_loss(recipe, event);
         } else {
-            self.inbox.push(Item::Recipe { recipe, event })
+            self.inbox.push(Item::Recipe { recipe, event });
         }
     }
 
@@ -501,7 +505,7 @@ impl Recipes {
         let reason = error.as_ref().map(Error::to_string).unwrap_or_default();
         let error = error.map(Box::new);
         self.emit(recipe, RecipeEvent { reason, error, ..RecipeEvent::of(RecipeEventKind::Ended) });
-        self.services.mark_ended(recipe);
+        self.services.record_end(recipe);
     }
 
     /// Cleans up a recipe that ended without being stopped, and emits its `Ended` event. If the

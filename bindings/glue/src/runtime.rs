@@ -129,7 +129,9 @@ pub(crate) fn on_live_thread<T: Send>(
 /// because that thread might hold a lock that the function needs.
 pub(crate) fn call_host(call: impl FnOnce() + Send + 'static) {
     match Handle::try_current() {
-        Ok(runtime) if !IS_RUNTIME_THREAD.get() => drop(runtime.spawn_blocking(call)),
+        Ok(runtime) if !IS_RUNTIME_THREAD.get() => {
+            runtime.spawn_blocking(call);
+        }
         _ => call(),
     }
 }

@@ -12,11 +12,11 @@ use crate::inbox::deadline_after;
 use crate::{Error, Value};
 
 pub(crate) struct Slot<T = Value> {
-    state: Mutex<State<T>>,
+    state: Mutex<SlotState<T>>,
     ready: Condvar,
 }
 
-struct State<T> {
+struct SlotState<T> {
     result: Option<Result<T, Error>>,
     /// Whether the caller is blocked on `ready`. We only notify the `Condvar` if this flag is set,
     /// because a notification costs a system call even if there are no waiters.
@@ -28,7 +28,7 @@ struct State<T> {
 
 impl<T> Default for Slot<T> {
     fn default() -> Slot<T> {
-        let state = State { result: None, is_sleeping: false, is_away: false };
+        let state = SlotState { result: None, is_sleeping: false, is_away: false };
         Slot { state: Mutex::new(state), ready: Condvar::new() }
     }
 }
@@ -64,7 +64,7 @@ impl<T> Slot<T> {
         self.sleep(timeout).result.is_some()
     }
 
-    fn sleep(&self, timeout: Option<Duration>) -> MutexGuard<'_, State<T>> {
+    fn sleep(&self, timeout: Option<Duration>) -> MutexGuard<'_, SlotState<T>> {
         let mut state = lock(&self.state);
         if state.result.is_some() || timeout == Some(Duration::ZERO) {
             return state;

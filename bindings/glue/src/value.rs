@@ -120,7 +120,7 @@ impl Record {
         Record { fields: fields.into(), is_dequeued: false }
     }
 
-    pub(crate) fn mark_dequeued(self) -> Record {
+    pub(crate) fn into_dequeued(self) -> Record {
         Record { is_dequeued: true, ..self }
     }
 

@@ -83,7 +83,9 @@ mod tests {
     #[test]
     fn one_clear_undoes_any_number_of_sets() {
         let fd = WakeFd::new().unwrap();
-        (0..3).for_each(|_| fd.set());
+        for _ in 0..3 {
+            fd.set();
+        }
         assert!(fd.is_set());
         fd.clear();
         assert!(!fd.is_set());

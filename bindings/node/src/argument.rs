@@ -34,11 +34,7 @@ pub(crate) fn multi(entry: MultiEntry<'_>) -> Result<MultiOp, Error> {
     let (kind, path, data, number, entries, ttl_ms) = entry;
     let data = data.map(bytes);
     Ok(match kind {
-        0 => {
-            let mode = create_mode(number)?;
-            let acl = acl(entries);
-            MultiOp::Create { path, data, mode, acl, ttl_ms }
-        }
+        0 => MultiOp::Create { path, data, mode: create_mode(number)?, acl: acl(entries), ttl_ms },
         1 => MultiOp::Delete { path, version: number },
         2 => MultiOp::SetData { path, data, version: number },
         3 => MultiOp::Check { path, version: number },

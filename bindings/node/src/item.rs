@@ -19,7 +19,9 @@ pub(crate) fn write(writer: &mut Writer<'_>, item: &Item) {
             writer.list(5).int(2).number(*watch);
             writer.int(event.kind as i32).text(&event.path).long(event.zxid);
         }
-        Item::State(state) => _ = writer.list(2).int(3).int(*state as i32),
+        Item::State(state) => {
+            writer.list(2).int(3).int(*state as i32);
+        }
         Item::Recipe { recipe, event } => {
             let length = 11 + usize::from(event.error.is_some());
             writer.list(length).int(4).number(*recipe).int(event.kind as i32);
@@ -30,6 +32,8 @@ pub(crate) fn write(writer: &mut Writer<'_>, item: &Item) {
                 error::write(writer, cause);
             }
         }
-        Item::Closed => _ = writer.list(1).int(5),
+        Item::Closed => {
+            writer.list(1).int(5);
+        }
     }
 }

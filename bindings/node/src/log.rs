@@ -38,9 +38,11 @@ pub struct NativeLog {
 /// `wake` is called on the JavaScript thread when a record is available.
 #[napi]
 pub(crate) fn listen(wake: Function<'_, (), ()>) -> napi::Result<NativeLog> {
-    let level = AtomicI32::new(0);
-    let records = Mutex::default();
-    let listener = Arc::new(Listener { level, records, notify: Box::new(js_notifier(wake)?) });
+    let listener = Arc::new(Listener {
+        level: AtomicI32::new(0),
+        records: Mutex::default(),
+        notify: Box::new(js_notifier(wake)?),
+    });
     lock(&LISTENERS).push(listener.clone());
     Ok(NativeLog { listener })
 }
@@ -64,7 +66,7 @@ fn broadcast(log: &Log) {
         let is_enabled =
             |listener: &&Arc<Listener>| record.level <= listener.level.load(Ordering::Relaxed);
         let is_unheard =
-            record.is_shown_by_default() && !listeners.iter().any(|it| is_enabled(&it));
+            record.is_shown_by_default() && !listeners.iter().any(|listener| is_enabled(&listener));
         let printer = listeners.first().filter(|_| is_unheard);
         for listener in listeners.iter().filter(is_enabled).chain(printer) {
             let mut records = lock(&listener.records);

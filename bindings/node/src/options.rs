@@ -15,7 +15,7 @@ pub(crate) fn convert(values: Vec<Unknown<'_>>) -> napi::Result<Result<Options, 
     for (value, arg) in values.into_iter().zip(API.options) {
         if value.get_type()? != ValueType::Undefined
             && let Err(error) =
-                convert_argument(arg, value)?.and_then(|it| options.set(arg.name, it))
+                convert_argument(arg, value)?.and_then(|value| options.set(arg.name, value))
         {
             return Ok(Err(error));
         }

@@ -46,7 +46,9 @@ impl NativeOutboxTable {
         paramstyle: String,
     ) -> napi::Result<NativeOutboxTable> {
         let inner = OutboxTable::new(&root, &table, &dialect, &paramstyle);
-        Ok(NativeOutboxTable { inner: inner.map_err(|it| napi::Error::from_reason(it.message()))? })
+        Ok(NativeOutboxTable {
+            inner: inner.map_err(|error| napi::Error::from_reason(error.message()))?,
+        })
     }
 
     /// Returns the statement that creates the table.
@@ -65,9 +67,10 @@ impl NativeOutboxTable {
         let arguments = convert_arguments(SUBMIT, args)?;
         Ok(reply(|| {
             let op = Op::recipe(SUBMIT, arguments?)?;
-            let limit = max_request.map(|it| it as usize);
+            let limit = max_request.map(|bytes| bytes as usize);
             let row = outbox::insertions(&self.inner, op, &[], limit)?.pop();
-            row.map(|(_, it)| it).ok_or_else(|| Error::invalid_argument("there is no payload"))
+            row.map(|(_, statement)| statement)
+                .ok_or_else(|| Error::invalid_argument("there is no payload"))
         }))
     }
 
@@ -111,7 +114,8 @@ impl NativeOutboxTable {
 fn reply(
     action: impl FnOnce() -> Result<Statement, Error>,
 ) -> Either<ErrorFields, NativeStatement> {
-    catch_panic(action).map_or_else(|it| Either::A(to_fields(it)), |it| Either::B(convert(it)))
+    catch_panic(action)
+        .map_or_else(|error| Either::A(to_fields(error)), |value| Either::B(convert(value)))
 }
 
 fn convert(Statement { sql, parameters }: Statement) -> NativeStatement {

@@ -129,7 +129,9 @@ impl NativeCallReceipts {
     #[napi(constructor)]
     pub fn new(parent: String) -> napi::Result<NativeCallReceipts> {
         let inner = template::submit_once(&parent);
-        Ok(NativeCallReceipts { inner: inner.map_err(|it| napi::Error::from_reason(it.message))? })
+        Ok(NativeCallReceipts {
+            inner: inner.map_err(|error| napi::Error::from_reason(error.message))?,
+        })
     }
 
     /// Returns the receipt of each call, given the arguments of [`SUBMIT`].

@@ -75,7 +75,9 @@ fn read_result(writer: &mut Writer<'_>, result: &Result<ReadResult, Error>) {
         Ok(ReadResult::Data { data, stat }) => {
             writer.list(3).int(0).optional(data.as_deref(), Writer::bytes).stat(stat);
         }
-        Ok(ReadResult::Children { names }) => _ = writer.list(2).int(1).texts(names),
+        Ok(ReadResult::Children { names }) => {
+            writer.list(2).int(1).texts(names);
+        }
         Err(failure) => error::write(writer.list(2).int(2), failure),
     }
 }

@@ -89,12 +89,16 @@ impl<'a> Writer<'a> {
     /// Writes `items` as an array, calling `write` for each element.
     pub(crate) fn each<T>(&mut self, items: &[T], write: impl Fn(&mut Self, &T)) -> &mut Self {
         self.list(items.len());
-        items.iter().for_each(|item| write(self, item));
+        for item in items {
+            write(self, item);
+        }
         self
     }
 
     pub(crate) fn texts(&mut self, texts: &[String]) -> &mut Self {
-        self.each(texts, |writer, text| _ = writer.text(text))
+        self.each(texts, |writer, text| {
+            writer.text(text);
+        })
     }
 
     /// Writes the fields of a `Stat` in the order given by the API table.

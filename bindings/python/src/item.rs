@@ -32,7 +32,9 @@ pub(crate) fn list(
     items: impl IntoIterator<Item = Item>,
 ) -> PyResult<Bound<'_, PyList>> {
     let list = PyList::empty(py);
-    items.into_iter().try_for_each(|item| append(&list, item))?;
+    for item in items {
+        append(&list, item)?;
+    }
     Ok(list)
 }
 

@@ -92,25 +92,25 @@ impl Arguments {
     }
 
     pub(crate) fn acl(&mut self) -> Result<Vec<Acl>, Error> {
-        self.each(|it| {
-            let perms = it.int()?;
-            Ok(Acl { perms, id: Id { scheme: it.text()?, id: it.text()? } })
+        self.each(|fields| {
+            let perms = fields.int()?;
+            Ok(Acl { perms, id: Id { scheme: fields.text()?, id: fields.text()? } })
         })
     }
 
     pub(crate) fn multi_ops(&mut self) -> Result<Vec<MultiOp>, Error> {
-        self.each(|it| {
-            let name = it.text()?;
-            let path = it.text()?;
+        self.each(|fields| {
+            let name = fields.text()?;
+            let path = fields.text()?;
             Ok(match name.as_str() {
                 "create" => {
-                    let data = it.data()?;
-                    let mode = enumeration::create_mode(it.int()?)?;
-                    MultiOp::Create { path, data, mode, acl: it.acl()?, ttl_ms: it.long()? }
+                    let data = fields.data()?;
+                    let mode = enumeration::create_mode(fields.int()?)?;
+                    MultiOp::Create { path, data, mode, acl: fields.acl()?, ttl_ms: fields.long()? }
                 }
-                "delete" => MultiOp::Delete { path, version: it.int()? },
-                "set" => MultiOp::SetData { path, data: it.data()?, version: it.int()? },
-                "check" => MultiOp::Check { path, version: it.int()? },
+                "delete" => MultiOp::Delete { path, version: fields.int()? },
+                "set" => MultiOp::SetData { path, data: fields.data()?, version: fields.int()? },
+                "check" => MultiOp::Check { path, version: fields.int()? },
                 _ => {
                     return Err(Error::invalid_argument(format!(
                         "unknown multi operation {name:?}"
@@ -121,16 +121,16 @@ impl Arguments {
     }
 
     pub(crate) fn read_ops(&mut self) -> Result<Vec<ReadOp>, Error> {
-        self.each(|it| match it.text()?.as_str() {
-            "get" => Ok(ReadOp::GetData { path: it.text()? }),
-            _ => Ok(ReadOp::GetChildren { path: it.text()? }),
+        self.each(|fields| match fields.text()?.as_str() {
+            "get" => Ok(ReadOp::GetData { path: fields.text()? }),
+            _ => Ok(ReadOp::GetChildren { path: fields.text()? }),
         })
     }
 
     /// Reads the next value as an argument of the type that `arg` specifies.
     pub(crate) fn argument(&mut self, arg: &Arg) -> Result<Argument, Error> {
         let elements =
-            |value| Ok::<_, Error>(Arguments::from_sequence(value)?.0.map(|it| vec![it]));
+            |value| Ok::<_, Error>(Arguments::from_sequence(value)?.0.map(|element| vec![element]));
         Ok(match (arg.kind, self.0.next()) {
             (Kind::MultiOps, Some(value)) => {
                 Argument::MultiOps(Arguments::new(vec![value]).multi_ops()?)
@@ -139,19 +139,21 @@ impl Arguments {
                 Argument::Acl(Arguments::new(vec![value]).acl()?)
             }
             (Kind::AuthList, Some(value)) => {
-                let pair = |it: &mut Arguments| Ok((it.text()?, it.data()?.unwrap_or_default()));
+                let pair = |fields: &mut Arguments| {
+                    Ok((fields.text()?, fields.data()?.unwrap_or_default()))
+                };
                 Argument::Credentials(Arguments::new(vec![value]).each(pair)?)
             }
             (Kind::Properties, Some(value)) => {
-                let pair = |it: &mut Arguments| Ok((it.text()?, it.text()?));
+                let pair = |fields: &mut Arguments| Ok((fields.text()?, fields.text()?));
                 Argument::Properties(Arguments::new(vec![value]).each(pair)?)
             }
             (Kind::TextList, Some(value)) => {
-                let texts = elements(value)?.map(|it| Arguments::new(it).text());
+                let texts = elements(value)?.map(|element| Arguments::new(element).text());
                 Argument::Texts(texts.collect::<Result<_, _>>()?)
             }
             (Kind::BytesList, Some(value)) => {
-                let payloads = elements(value)?.map(|it| Arguments::new(it).data());
+                let payloads = elements(value)?.map(|element| Arguments::new(element).data());
                 let payloads: Vec<_> = payloads.collect::<Result<_, _>>()?;
                 Argument::Payloads(payloads.into_iter().flatten().collect())
             }

@@ -56,7 +56,7 @@ impl From<glue::Value> for Value {
             glue::Value::Paths(paths) => texts(paths),
             glue::Value::Count(count) => number(count),
             glue::Value::Identities(identities) => {
-                let identity = |it: ClientInfo| list([text(it.scheme), text(it.user)]);
+                let identity = |info: ClientInfo| list([text(info.scheme), text(info.user)]);
                 list(identities.into_iter().map(identity))
             }
             glue::Value::Number(value) => number(value),

@@ -148,9 +148,12 @@ impl Client {
     #[must_use]
     pub fn living(&self) -> Client {
         let shared = self.chain.current_or_next();
-        let chain = self.chain.clone();
-        let inherited_acl = self.inherited_acl.clone();
-        Client { chain, shared, auto_renew: false, inherited_acl }
+        Client {
+            chain: self.chain.clone(),
+            shared,
+            auto_renew: false,
+            inherited_acl: self.inherited_acl.clone(),
+        }
     }
 
     /// Keeps this client's sessions suspended during an outage of any length, until a server

@@ -27,9 +27,9 @@ const SYSTEM_ROOTS_LIFETIME: Duration = Duration::from_secs(5);
 
 /// Creates the TLS state for each new connection.
 #[derive(Clone)]
-pub(crate) struct Connector(Arc<Inner>);
+pub(crate) struct Connector(Arc<ConnectorState>);
 
-struct Inner {
+struct ConnectorState {
     tls: Tls,
     server_name: Option<ServerName<'static>>,
     current: Mutex<Configuration>,
@@ -67,7 +67,7 @@ impl Connector {
         let latest = Mutex::new(Some(Latest { files, built, built_at, problem: None }));
         let tls = tls.clone();
         let current = Mutex::new(current);
-        Ok(Connector(Arc::new(Inner { tls, server_name, current, latest })))
+        Ok(Connector(Arc::new(ConnectorState { tls, server_name, current, latest })))
     }
 
     /// Reads the files again. The previous certificates stay in use if the files are unusable, or
@@ -94,7 +94,7 @@ impl Connector {
     }
 }
 
-impl Inner {
+impl ConnectorState {
     fn reload(&self) {
         let Some(mut latest) = lock(&self.latest).take() else { return };
         let before = latest.files.clone();

@@ -20,11 +20,11 @@ use crate::{Error, Outcome, Response, WatchEvent};
 /// The request has already been queued, so dropping this future does not cancel it.
 #[must_use = "the request has been queued, but errors are lost unless you `.await` the result"]
 pub struct Pending<T> {
-    state: State,
+    state: PendingState,
     convert: fn(Response) -> Option<T>,
 }
 
-enum State {
+enum PendingState {
     Rejected(Option<Error>),
     Waiting(oneshot::Receiver<Result<Response, Error>>),
 }
@@ -34,11 +34,11 @@ impl<T> Pending<T> {
         receiver: oneshot::Receiver<Result<Response, Error>>,
         convert: fn(Response) -> Option<T>,
     ) -> Pending<T> {
-        Pending { state: State::Waiting(receiver), convert }
+        Pending { state: PendingState::Waiting(receiver), convert }
     }
 
     pub(crate) fn rejected(error: Error, convert: fn(Response) -> Option<T>) -> Pending<T> {
-        Pending { state: State::Rejected(Some(error)), convert }
+        Pending { state: PendingState::Rejected(Some(error)), convert }
     }
 }
 
@@ -47,8 +47,8 @@ impl<T> Future for Pending<T> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let result = match &mut self.state {
-            State::Rejected(error) => Err(error.take().unwrap_or_else(Error::closed)),
-            State::Waiting(receiver) => match ready!(Pin::new(receiver).poll(context)) {
+            PendingState::Rejected(error) => Err(error.take().unwrap_or_else(Error::closed)),
+            PendingState::Waiting(receiver) => match ready!(Pin::new(receiver).poll(context)) {
                 Ok(result) => result,
                 // The runtime shut down and dropped the session task. The request may have been
                 // sent.

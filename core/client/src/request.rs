@@ -115,10 +115,13 @@ impl MultiOp {
         mode: CreateMode,
         acl: &[Acl],
     ) -> MultiOp {
-        let path = path.into();
-        let data = Some(data.into());
-        let acl = acl.to_vec();
-        MultiOp::Create { path, data, mode, acl, ttl_ms: 0 }
+        MultiOp::Create {
+            path: path.into(),
+            data: Some(data.into()),
+            mode,
+            acl: acl.to_vec(),
+            ttl_ms: 0,
+        }
     }
 
     /// Returns an operation that deletes a node. Pass -1 as `version` to match any version.

@@ -50,15 +50,15 @@ impl std::fmt::Debug for Sasl {
 }
 
 /// The reason why a SASL exchange failed.
-pub(crate) enum Failure {
+pub(crate) enum SaslError {
     /// The server rejected the client or failed to prove its own identity. Retrying will not help.
     Rejected(String),
     /// The connection failed during the exchange.
     Io(std::io::Error),
 }
 
-impl From<std::io::Error> for Failure {
-    fn from(error: std::io::Error) -> Failure {
-        Failure::Io(error)
+impl From<std::io::Error> for SaslError {
+    fn from(error: std::io::Error) -> SaslError {
+        SaslError::Io(error)
     }
 }

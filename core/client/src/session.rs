@@ -386,7 +386,8 @@ impl Session {
         // this write are retried.
         let written = connection.written;
         let mut retries = Vec::new();
-        let last_write = connection.in_flight.iter().rposition(|it| it.may_have_written(written));
+        let last_write =
+            connection.in_flight.iter().rposition(|pending| pending.may_have_written(written));
         let first_retry = last_write.map_or(0, |index| index + 1);
         let all = connection.in_flight.drain(..).chain(connection.loading_watch.take());
         for (index, mut pending) in all.enumerate() {

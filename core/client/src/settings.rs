@@ -98,7 +98,7 @@ impl Settings {
         };
         let builder = ClientBuilder::from(options);
         let Some(acl) = self.default_acl else { return Ok(builder) };
-        let entries = acl.into_iter().map(|it| Acl::new(it.perms, it.scheme, it.id));
+        let entries = acl.into_iter().map(|entry| Acl::new(entry.perms, entry.scheme, entry.id));
         Ok(builder.with_default_acl(entries.collect()))
     }
 }

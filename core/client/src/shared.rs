@@ -174,7 +174,9 @@ impl Shared {
                 }
             }
             // If the future was dropped, the result is discarded. The request is not undone.
-            Completion::Future(sender) => drop(sender.send(result)),
+            Completion::Future(sender) => {
+                let _ = sender.send(result);
+            }
             Completion::Discard => {}
         }
     }
@@ -239,7 +241,9 @@ mod tests {
         shared.submit_in_turn(call()).unwrap();
         assert!(woken(&shared));
         assert_eq!(take(), 1);
-        (0..2).for_each(|_| shared.submit_in_turn(call()).unwrap());
+        for _ in 0..2 {
+            shared.submit_in_turn(call()).unwrap();
+        }
         assert!(!woken(&shared));
         shared.queue.end_turn();
         assert!(woken(&shared));
@@ -247,7 +251,9 @@ mod tests {
         shared.queue.end_turn();
         assert!(!woken(&shared));
         // A call submitted outside the turn wakes the task without waiting for `end_turn`.
-        (0..2).for_each(|_| shared.submit_in_turn(call()).unwrap());
+        for _ in 0..2 {
+            shared.submit_in_turn(call()).unwrap();
+        }
         assert!(woken(&shared));
         assert_eq!(take(), 2);
         shared.submit_in_turn(call()).unwrap();

@@ -405,7 +405,8 @@ impl Watches {
     /// Ends all watches. No further events are delivered.
     pub(crate) fn clear(&mut self) {
         self.end_matching(|_| true);
-        (self.active, self.merged) = Default::default();
+        self.active = ActiveWatches::default();
+        self.merged = MergedWatches::default();
     }
 
     /// Ends the watches that must not move to the next session.

@@ -106,7 +106,9 @@ pub(crate) fn encode(
         }
         Request::Multi { ops } => {
             put_ops(out, xid, OpCode::Multi, |out| {
-                ops.iter().for_each(|op| put_op(out, chroot, server_version, op));
+                for op in ops {
+                    put_op(out, chroot, server_version, op);
+                }
             });
             ReplyKind::Multi
         }

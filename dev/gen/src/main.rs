@@ -49,7 +49,9 @@ const GENERATORS: &[Generator] = &[
 fn main() -> ExitCode {
     let is_check = std::env::args().any(|argument| argument == "--check");
     step::finish(write_stale().and_then(|stale| {
-        stale.iter().for_each(|path| println!("wrote {path}"));
+        for path in &stale {
+            println!("wrote {path}");
+        }
         ensure!(!is_check || stale.is_empty(), "regenerated stale files; commit them");
         Ok(())
     }))

@@ -13,8 +13,10 @@ use xtask::build::languages;
 /// missing.
 pub(super) fn table(peer: &str) -> Option<String> {
     let text = |side| fs::read_to_string(languages::comparison(peer, side).ok()?).ok();
-    let (theirs, ours) = (text("theirs")?, text("ours")?);
-    let (theirs, ours) = (rows(&theirs), rows(&ours));
+    let theirs = text("theirs")?;
+    let ours = text("ours")?;
+    let theirs = rows(&theirs);
+    let ours = rows(&ours);
     let mut table = format!("| | {peer} | Pinfold |\n|---|---|---|\n");
     // Undocumented functions, such as callbacks, do not get a row.
     for row in theirs.iter().filter(|row| !row.label.is_empty()) {
@@ -72,7 +74,8 @@ fn function_name(line: &str) -> Option<&str> {
     const KEYWORDS: &[&str] = &["if", "for", "while", "switch", "catch", "class", "return", "else"];
     let head = line.split_once('(')?.0;
     let name = head.rsplit([' ', '*']).next()?;
-    let is_name = !name.is_empty() && name.chars().all(|one| one.is_alphanumeric() || one == '_');
+    let is_name =
+        !name.is_empty() && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
     let is_keyword = head.split_whitespace().next().is_some_and(|word| KEYWORDS.contains(&word));
     (is_name && !is_keyword && line.ends_with([':', '{', ')'])).then_some(name)
 }

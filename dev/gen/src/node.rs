@@ -50,7 +50,9 @@ fn controls() -> String {
             let names = API.server_operations.iter().map(|other| other.name);
             names.fold(text.to_owned(), |text, name| text.replace(name, &camel(name)))
         };
-        let (mut doc, mut parameters, mut values) = (vec![named(operation.doc)], vec![], vec![]);
+        let mut doc = vec![named(operation.doc)];
+        let mut parameters = vec![];
+        let mut values = vec![];
         for arg in operation.args {
             let name = camel(arg.name);
             doc.push(format!("@param {name} {}", named(arg.doc)));
@@ -67,7 +69,8 @@ fn controls() -> String {
             let _ = writeln!(out, "   * {line}");
         }
         let _ = writeln!(out, "   */");
-        let (method, parameters) = (camel(operation.name), parameters.join(", "));
+        let method = camel(operation.name);
+        let parameters = parameters.join(", ");
         let _ = writeln!(out, "  {method}({parameters}): Promise<void> {{");
         let call = format!("    return this.control(\"{}\", () => [", operation.name);
         let line = format!("{call}{}]);", values.join(", "));
@@ -86,17 +89,23 @@ fn vocabulary() -> String {
     );
     let _ = writeln!(out, "export const API_VERSION = \"{}\";", API.version);
     errors(&mut out);
-    API.enums.iter().for_each(|entry| enumeration(&mut out, entry));
+    for entry in API.enums {
+        enumeration(&mut out, entry);
+    }
     let client = "Options for `Client.connect`.";
     options(&mut out, "ClientOptions", "CLIENT_DEFAULTS", client, API.options);
     kinds(&mut out, "client_options", API.options);
     let server = "Options for `Server.start`.";
     options(&mut out, "ServerOptions", "SERVER_DEFAULTS", server, API.server_options);
-    API.option_sets.iter().for_each(|set| option_set(&mut out, set));
+    for set in API.option_sets {
+        option_set(&mut out, set);
+    }
     // Records that contain a handle are handwritten classes.
     let has_no_handle =
         |entry: &&RecordType| entry.fields.iter().all(|field| field.kind != Kind::Recipe);
-    API.records.iter().filter(has_no_handle).for_each(|entry| record(&mut out, entry));
+    for entry in API.records.iter().filter(has_no_handle) {
+        record(&mut out, entry);
+    }
     fields(&mut out, API.records.iter().filter(has_no_handle));
     accessors(&mut out);
     operations(&mut out);

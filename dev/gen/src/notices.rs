@@ -39,8 +39,10 @@ fn notices() -> Result<String> {
     let metadata = command.current_dir(workspace::root()).other_options(platforms).exec()?;
     // The lines of the workspace's own crates end with a path, so they do not match.
     let linked = linked()?;
-    let is_linked = |it: &&Package| linked.contains(&format!("{} v{}", it.name, it.version));
-    let (mut list, mut users) = (BTreeSet::new(), BTreeMap::<String, BTreeSet<&str>>::new());
+    let is_linked =
+        |package: &&Package| linked.contains(&format!("{} v{}", package.name, package.version));
+    let mut list = BTreeSet::new();
+    let mut users = BTreeMap::<String, BTreeSet<&str>>::new();
     for package in metadata.packages.iter().filter(is_linked) {
         let authors = package.authors.iter().filter_map(|author| author.split(" <").next());
         let details = package.license.as_deref().into_iter().chain(authors);

@@ -140,7 +140,7 @@ fn vocabulary() -> String {
 /// native module applies their defaults.
 fn is_in_option_set(arg: &Arg) -> bool {
     let mut options = API.option_sets.iter().flat_map(|set| set.options);
-    options.any(|one| one.name == arg.name && one.doc == arg.doc)
+    options.any(|option| option.name == arg.name && option.doc == arg.doc)
 }
 
 /// Returns `true` if all recipe operations use the same default for arguments with the name of
@@ -148,8 +148,9 @@ fn is_in_option_set(arg: &Arg) -> bool {
 fn has_uniform_default(arg: &Arg) -> bool {
     let default = |arg: &Arg| arg.default.map(literal);
     let recipes = API.recipes.iter().flat_map(|recipe| recipe.operations);
-    let mut args = recipes.flat_map(|one| one.args).filter(|one| !is_in_option_set(one));
-    args.all(|one| one.name != arg.name || default(one) == default(arg))
+    let mut args =
+        recipes.flat_map(|operation| operation.args).filter(|other| !is_in_option_set(other));
+    args.all(|other| other.name != arg.name || default(other) == default(arg))
 }
 
 fn enumeration(out: &mut String, entry: &Enum, names: &mut Vec<String>) {
@@ -184,14 +185,18 @@ fn record(out: &mut String, entry: &RecordType, names: &mut Vec<String>) {
     for field in first {
         record_field(out, field, entry.hides(field));
     }
-    entry.accessors().for_each(|(accessor, field)| accessors::property(out, accessor, field));
+    for (accessor, field) in entry.accessors() {
+        accessors::property(out, accessor, field);
+    }
     if !attributes.is_empty() {
         let _ = writeln!(
             out,
             "\n\nclass {name}(Extended, {tuple_name}):\n    \"\"\"{}\"\"\"\n",
             entry.doc
         );
-        attributes.into_iter().for_each(|field| record_field(out, field, false));
+        for field in attributes {
+            record_field(out, field, false);
+        }
     }
     if is_stat {
         out.push_str(include_str!("python/stat.py"));
@@ -236,8 +241,12 @@ fn operations() -> String {
         let _ = write!(out, "        return self._submit(Op.{}(", operation.name);
         let _ = write!(out, "{})", args.join(", "));
         match (conversion(operation), watch) {
-            (Some(name), false) => drop(write!(out, ", {name}")),
-            (name, true) => drop(write!(out, ", {}, watch", name.unwrap_or("None"))),
+            (Some(name), false) => {
+                let _ = write!(out, ", {name}");
+            }
+            (name, true) => {
+                let _ = write!(out, ", {}, watch", name.unwrap_or("None"));
+            }
             (None, false) => {}
         }
         out.push_str(", timeout=timeout)\n");
@@ -303,7 +312,9 @@ fn signature(out: &mut String, operation: &Operation) {
                 let none = if matches!(default, Default::ClientAcl) { " | None" } else { "" };
                 let _ = writeln!(out, "        {}: {kind}{none} = {value},", arg.name);
             }
-            None => drop(writeln!(out, "        {}: {kind},", arg.name)),
+            None => {
+                let _ = writeln!(out, "        {}: {kind},", arg.name);
+            }
         }
     }
     // `watch` and `timeout` are keyword-only parameters.
@@ -420,7 +431,7 @@ fn exports() -> String {
 
 /// Returns the records without a handle. Those with a handle are handwritten classes.
 fn plain_records() -> impl Iterator<Item = &'static RecordType> {
-    API.records.iter().filter(|entry| entry.fields.iter().all(|it| it.kind != Kind::Recipe))
+    API.records.iter().filter(|entry| entry.fields.iter().all(|field| field.kind != Kind::Recipe))
 }
 
 /// Replaces each `Reply[T]` in `line` with `reply(T)`. `T` may contain nested brackets.

@@ -44,7 +44,8 @@ fn block(source: &str) -> Option<String> {
 fn options(set: &str, rename: impl Fn(&str) -> String) -> Option<String> {
     let set = API.option_sets.iter().find(|known| known.name == set)?;
     let rows = set.options.iter().map(|arg| {
-        let (name, default) = (rename(arg.name), node::default_of(arg));
+        let name = rename(arg.name);
+        let default = node::default_of(arg);
         format!("| `{name}` | {default} | {} |\n", arg.doc)
     });
     Some(format!("| Option | Default | Description |\n|---|---|---|\n{}", rows.collect::<String>()))

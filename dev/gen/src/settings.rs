@@ -34,7 +34,8 @@ pub(super) fn outputs() -> Outputs {
 
 fn section(topic: &Topic) -> String {
     let rows = concat(topic.settings, |SettingDoc { keys, value, unit, effect }| {
-        let (default, unit) = (code_or(*value, "unset"), unit.unwrap_or_default());
+        let default = code_or(*value, "unset");
+        let unit = unit.unwrap_or_default();
         format!("| {} | {default} | {unit} | {effect} |\n", code_list(keys))
     });
     let title = topic.title;

@@ -46,7 +46,8 @@ impl RecordType {
 
     /// Returns `true` if an accessor replaces `field` in the reference.
     pub fn hides(&self, field: &FieldType) -> bool {
-        self.accessors().any(|(it, read)| it.kinds.is_empty() && read.name == field.name)
+        self.accessors()
+            .any(|(accessor, read)| accessor.kinds.is_empty() && read.name == field.name)
     }
 }
 

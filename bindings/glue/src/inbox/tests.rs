@@ -14,7 +14,9 @@ fn waker_fires_once_until_the_queue_is_emptied() {
     inbox.set_waker(Waker::callback(move || {
         count.fetch_add(1, Ordering::SeqCst);
     }));
-    (1..=3).for_each(|ticket| inbox.complete(ticket, Ok(Value::Done)));
+    for ticket in 1..=3 {
+        inbox.complete(ticket, Ok(Value::Done));
+    }
     assert_eq!(wakes.load(Ordering::SeqCst), 1);
     assert_eq!(inbox.drain(2), [reply(1), reply(2)]);
     assert_eq!(inbox.drain(usize::MAX), [reply(3)]);
@@ -30,7 +32,9 @@ fn batch_wakes_once_and_drained_items_do_not_wake() {
     inbox.set_waker(Waker::callback(move || {
         count.fetch_add(1, Ordering::SeqCst);
     }));
-    (1..=2).for_each(|ticket| inbox.push_without_wake(reply(ticket)));
+    for ticket in 1..=2 {
+        inbox.push_without_wake(reply(ticket));
+    }
     assert_eq!(wakes.load(Ordering::SeqCst), 0);
     inbox.wake();
     inbox.push_without_wake(reply(3));
@@ -49,7 +53,9 @@ fn task_assignment_is_drained_alone() {
     let event = crate::RecipeEvent::of(RecipeEventKind::Assigned);
     let task = Item::Recipe { recipe: 1, event };
     let items = [reply(1), task.clone(), task.clone(), reply(2)];
-    items.into_iter().for_each(|item| inbox.push(item));
+    for item in items {
+        inbox.push(item);
+    }
     assert_eq!(inbox.drain(usize::MAX), [reply(1)]);
     for _ in 0..2 {
         assert_eq!(inbox.drain(usize::MAX), std::slice::from_ref(&task));
@@ -62,7 +68,9 @@ fn task_assignment_is_drained_alone() {
 fn consecutive_assignments_can_be_drained_together() {
     let inbox = Inbox::default();
     let task = Item::Recipe { recipe: 1, event: crate::RecipeEvent::of(RecipeEventKind::Assigned) };
-    [task.clone(), task.clone(), reply(1), task.clone()].into_iter().for_each(|it| inbox.push(it));
+    for item in [task.clone(), task.clone(), reply(1), task.clone()] {
+        inbox.push(item);
+    }
     assert_eq!(inbox.drain_with_tasks(9, 9), [task.clone(), task]);
     assert_eq!(inbox.responses(), 0);
     assert_eq!(inbox.drain_with_tasks(9, 9), [reply(1)]);
@@ -76,7 +84,9 @@ fn event(recipe: u64, kind: RecipeEventKind) -> Item {
 fn loss_overtakes_everything_but_the_items_of_its_recipe() {
     let inbox = Inbox::default();
     let gained = event(2, RecipeEventKind::PartitionGained);
-    [reply(1), reply(2), reply(3), gained.clone()].into_iter().for_each(|item| inbox.push(item));
+    for item in [reply(1), reply(2), reply(3), gained.clone()] {
+        inbox.push(item);
+    }
     inbox.push_loss(2, RecipeEvent::of(RecipeEventKind::PartitionLost));
     assert_eq!(inbox.drain(1), [reply(2)]);
     inbox.push_loss(4, RecipeEvent::of(RecipeEventKind::Lost));

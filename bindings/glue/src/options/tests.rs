@@ -25,9 +25,9 @@ fn describe(given: &[(&str, Argument)], variables: &[(&str, &str)]) -> Json {
 fn effect(given: &[(&str, Argument)]) -> Result<String, Error> {
     let options = options(given);
     let silence = options.host_silence();
-    let it = options.into_builder()?;
-    let limits = (it.in_flight_limit, it.max_request, it.unread_event_limit);
-    Ok(format!("{it:?} {limits:?} {:?} {silence:?}", it.default_acl))
+    let builder = options.into_builder()?;
+    let limits = (builder.in_flight_limit, builder.max_request, builder.unread_event_limit);
+    Ok(format!("{builder:?} {limits:?} {:?} {silence:?}", builder.default_acl))
 }
 
 #[test]
@@ -58,7 +58,8 @@ fn every_option_of_the_api_table_has_an_effect() {
 
 #[test]
 fn any_tls_option_enables_tls() {
-    let verify = |given| options(&[given]).into_builder().unwrap().tls.as_ref().map(|it| it.verify);
+    let verify =
+        |given| options(&[given]).into_builder().unwrap().tls.as_ref().map(|tls| tls.verify);
     assert_eq!(verify(("tls_verify", Argument::Absent)), None);
     assert_eq!(verify(("tls_server_name", "x".into())), Some(Verify::Full));
     for (name, mode) in [("full", Verify::Full), ("ca", Verify::Ca), ("none", Verify::None)] {

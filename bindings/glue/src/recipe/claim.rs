@@ -75,7 +75,7 @@ impl Recipes {
                     ("name", Field::Text(claim.name.clone())),
                 ]);
                 self.register(ticket, claim);
-                Ok(Value::Record(record.mark_dequeued()))
+                Ok(Value::Record(record.into_dequeued()))
             }
             "claim_complete" => {
                 let result = call.bytes("result");

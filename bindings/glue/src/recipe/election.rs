@@ -81,13 +81,13 @@ impl Recipes {
                 let policy =
                     if verb == "run" { OnExpiredClient::Fail } else { OnExpiredClient::Warn };
                 let terms = internal::terms(&self.candidate(&mut call), call.bytes("data"), policy);
-                let latest = AtomicU64::new(0);
-                let is_stopping = watch::Sender::new(false);
-                let losses = (verb == "run").then(Mutex::default);
-                self.register(
-                    ticket,
-                    Terms { terms: Mutex::new(terms), losses, latest, is_stopping },
-                );
+                let terms = Terms {
+                    terms: Mutex::new(terms),
+                    losses: (verb == "run").then(Mutex::default),
+                    latest: AtomicU64::new(0),
+                    is_stopping: watch::Sender::new(false),
+                };
+                self.register(ticket, terms);
                 Ok(Value::Recipe(ticket))
             }
             "next_term" => {

@@ -84,9 +84,12 @@ impl Recipe for HostedWorker {
 
 impl HostedWorker {
     pub(super) fn new(kind: WorkerKind, inbox: Arc<Inbox>) -> HostedWorker {
-        let host = Arc::clone(kind.worker().host());
-        let probe = Default::default();
-        HostedWorker { host, kind, inbox, probe }
+        HostedWorker {
+            host: Arc::clone(kind.worker().host()),
+            kind,
+            inbox,
+            probe: Default::default(),
+        }
     }
 
     /// Releases a job of an App whose earlier handler is still running, and returns `true`.

@@ -22,7 +22,7 @@ impl Recipes {
             "put_many" => queue.put_many(call.payloads("items"), priority(&mut call)).await?,
             "take" => {
                 let taken = acquire_within_wait(&mut call, queue.try_take(), queue.take()).await?;
-                let taken = taken.map(|taken| Value::Record(item(taken).mark_dequeued()));
+                let taken = taken.map(|taken| Value::Record(item(taken).into_dequeued()));
                 return Ok(taken.unwrap_or(Value::Null));
             }
             "put_back" => {

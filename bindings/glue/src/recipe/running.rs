@@ -96,21 +96,21 @@ impl<T> Deref for Borrowed<T> {
 
 impl<T: Recipe> Running<T> {
     pub(super) fn new(recipe: T) -> Running<T> {
-        let stopping = Arc::new(watch::Sender::new(false));
-        let settling = Arc::new(watch::Sender::new(()));
         Running {
             slot: Arc::new(RwLock::new(Some(recipe))),
             event_task: Arc::default(),
-            stopping,
-            settling,
+            stopping: Arc::new(watch::Sender::new(false)),
+            settling: Arc::new(watch::Sender::new(())),
         }
     }
 
     pub(super) fn share(&self) -> Running<T> {
-        let slot = self.slot.clone();
-        let event_task = self.event_task.clone();
-        let stopping = self.stopping.clone();
-        Running { slot, event_task, stopping, settling: self.settling.clone() }
+        Running {
+            slot: self.slot.clone(),
+            event_task: self.event_task.clone(),
+            stopping: self.stopping.clone(),
+            settling: self.settling.clone(),
+        }
     }
 
     /// Delays the recipe's loss events until the returned guard is dropped.

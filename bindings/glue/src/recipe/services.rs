@@ -28,7 +28,8 @@ impl Services {
     pub(super) fn add<T: Recipe>(&self, recipe: u64) {
         let mut services = lock(&self.0);
         if services.len() >= MAX_SERVICES
-            && let Some((&oldest, _)) = services.iter().find(|(_, it)| *it.has_ended.borrow())
+            && let Some((&oldest, _)) =
+                services.iter().find(|(_, service)| *service.has_ended.borrow())
         {
             services.remove(&oldest);
         }
@@ -37,7 +38,7 @@ impl Services {
     }
 
     /// Records the end of a recipe. Does nothing if it is not a worker or a master.
-    pub(super) fn mark_ended(&self, recipe: u64) {
+    pub(super) fn record_end(&self, recipe: u64) {
         if let Some(service) = lock(&self.0).get(&recipe) {
             service.has_ended.send_replace(true);
         }

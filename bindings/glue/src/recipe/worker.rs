@@ -194,7 +194,7 @@ pub(super) fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcom
             "forward" => return Ok(HandlerOutcome::Forwarded(task_id(&call.text("reason"))?)),
             _ if call.boolean("declined") => {
                 let fallback =
-                    Some(call.text("fallback")).filter(|it| !it.is_empty()).map(Into::into);
+                    Some(call.text("fallback")).filter(|text| !text.is_empty()).map(Into::into);
                 return Ok(HandlerOutcome::Declined { reason: call.text("reason"), fallback });
             }
             _ => (failure(call), call.number("delay_ms").try_into().ok()),

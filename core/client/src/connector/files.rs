@@ -25,8 +25,11 @@ pub(super) struct File {
 
 impl Files {
     pub(super) fn read(tls: &Tls) -> Result<Files, Error> {
-        let read = |option, name: Option<&Path>| name.map(|it| File::read(option, it)).transpose();
-        if let (None, Some(key)) = (&tls.cert_file, &tls.key_file) {
+        let read =
+            |option, name: Option<&Path>| name.map(|name| File::read(option, name)).transpose();
+        if tls.cert_file.is_none()
+            && let Some(key) = &tls.key_file
+        {
             return Err(file_error("tls_key_file", key, "tls_cert_file must also be set"));
         }
         let ca_file = tls.ca_file.as_deref().filter(|_| tls.verify != crate::Verify::None);
@@ -56,8 +59,8 @@ impl File {
     fn read(option: &'static str, name: &Path) -> Result<File, Error> {
         let bytes = std::fs::read(name).map_err(|error| file_error(option, name, error))?;
         let is_descriptor =
-            ["/dev/fd", "/dev/stdin", "/proc"].iter().any(|it| name.starts_with(it));
-        let path = std::path::absolute(name).ok().filter(|it| it.is_file() && !is_descriptor);
+            ["/dev/fd", "/dev/stdin", "/proc"].iter().any(|prefix| name.starts_with(prefix));
+        let path = std::path::absolute(name).ok().filter(|path| path.is_file() && !is_descriptor);
         Ok(File { option, name: name.to_owned(), path, bytes })
     }
 

@@ -69,7 +69,9 @@ mod tests {
         let [a, b, c] = [1, 2, 3].map(|host| SocketAddr::from(([127, 0, 0, host], 2181)));
         let mut history = History::default();
         let mut addresses = [a, b, c];
-        [a, b, a].into_iter().for_each(|address| history.record(address));
+        for address in [a, b, a] {
+            history.record(address);
+        }
         history.sort(&mut addresses);
         assert_eq!(addresses, [c, b, a]);
     }

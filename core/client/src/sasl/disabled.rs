@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 
-use super::{Failure, Sasl};
+use super::{Sasl, SaslError};
 use crate::stream::Stream;
 
 pub(crate) async fn authenticate(
@@ -10,7 +10,7 @@ pub(crate) async fn authenticate(
     _: &mut Stream,
     _: &mut BytesMut,
     _: [i32; 2],
-) -> Result<(), Failure> {
+) -> Result<(), SaslError> {
     let reason = "SASL is unavailable: pinfold-client was built without the `sasl` feature";
-    Err(Failure::Rejected(reason.to_owned()))
+    Err(SaslError::Rejected(reason.to_owned()))
 }

@@ -5,7 +5,7 @@ use pinfold_proto::digest_md5::{Answer, DigestError};
 use pinfold_proto::records::{GetSaslRequest, ReplyHeader, SetSaslResponse};
 use pinfold_proto::{DecodeError, ErrorCode, OpCode, jute};
 
-use super::{Failure, Sasl};
+use super::{Sasl, SaslError};
 use crate::stream::Stream;
 use crate::wire;
 
@@ -18,14 +18,14 @@ pub(crate) async fn authenticate(
     stream: &mut Stream,
     input: &mut BytesMut,
     xids: [i32; 2],
-) -> Result<(), Failure> {
+) -> Result<(), SaslError> {
     let Sasl::DigestMd5 { user, password, service, server } = sasl;
-    let rejected = |error: DigestError| Failure::Rejected(error.to_string());
+    let rejected = |error: DigestError| SaslError::Rejected(error.to_string());
     // The first token is empty and only requests the challenge.
     let challenge = step(stream, input, xids[0], Bytes::new()).await?;
     if challenge.is_empty() {
         let reason = "the server has no SASL users, or its fips-mode setting forbids DIGEST-MD5";
-        return Err(Failure::Rejected(reason.to_owned()));
+        return Err(SaslError::Rejected(reason.to_owned()));
     }
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|error| std::io::Error::other(error.to_string()))?;
@@ -41,12 +41,12 @@ async fn step(
     input: &mut BytesMut,
     xid: i32,
     token: Bytes,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, SaslError> {
     let mut out = BytesMut::new();
     wire::put(&mut out, xid, OpCode::Sasl, &GetSaslRequest { token: Some(token) });
     stream.write_all(&out).await?;
     let body = stream.read_frame(input, MAX_REPLY).await?;
-    let decode_error = |error: DecodeError| Failure::Io(std::io::Error::other(error));
+    let decode_error = |error: DecodeError| SaslError::Io(std::io::Error::other(error));
     let (header, body) = jute::from_bytes_prefix::<ReplyHeader>(&body).map_err(decode_error)?;
     if header.err != 0 {
         let reason = match ErrorCode::from_i32(header.err) {
@@ -58,7 +58,7 @@ async fn step(
             Some(code) => format!("SASL authentication failed with {}", code.name()),
             None => format!("SASL authentication failed with error code {}", header.err),
         };
-        return Err(Failure::Rejected(reason));
+        return Err(SaslError::Rejected(reason));
     }
     let (SetSaslResponse { token }, _) = jute::from_bytes_prefix(body).map_err(decode_error)?;
     Ok(token.unwrap_or_default())

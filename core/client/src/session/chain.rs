@@ -16,10 +16,10 @@ use crate::{Error, Request};
 /// The state that all handles of a client share. Dropping it closes the latest session.
 pub(crate) struct SessionChain {
     runtime: Handle,
-    inner: Mutex<Inner>,
+    inner: Mutex<ChainState>,
 }
 
-struct Inner {
+struct ChainState {
     latest: Arc<Shared>,
     /// Whether the application has closed the client. No new session starts after that.
     is_closed: bool,
@@ -33,7 +33,7 @@ struct Inner {
 impl SessionChain {
     /// Creates the chain and starts its first session.
     pub(crate) fn start(runtime: Handle, first: Arc<Shared>) -> Arc<SessionChain> {
-        let inner = Mutex::new(Inner {
+        let inner = Mutex::new(ChainState {
             latest: first.clone(),
             is_closed: false,
             outlasts_outages: false,
@@ -50,7 +50,7 @@ impl SessionChain {
         shared.queue.set_task(Task::spawn(&self.runtime, session.run()));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, ChainState> {
         lock(&self.inner)
     }
 

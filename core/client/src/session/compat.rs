@@ -226,7 +226,9 @@ impl Session {
         zxid: i64,
         result: &mut Result<Response, Error>,
     ) {
-        if let (Ok(response), [_, ..]) = (result, &pending.created[..]) {
+        if let Ok(response) = result
+            && !pending.created.is_empty()
+        {
             let session = self.shared.identity.token().map_or(0, |token| token.id);
             let now_ms =
                 self.shared.clock.server_ms().unwrap_or_else(|| self.shared.config.wall_ms());
@@ -278,11 +280,15 @@ impl Session {
         let mut observe = |path: &str| connection.emulated.observe(&self.server_path(path));
         match response {
             Response::Exists(Some(_)) | Response::Data { .. } => {
-                pending.path().into_iter().for_each(observe)
+                if let Some(path) = pending.path() {
+                    observe(path);
+                }
             }
             Response::Children { names, .. } => {
                 let parent = pending.path().unwrap_or_default().trim_end_matches('/');
-                names.iter().for_each(|name| observe(&format!("{parent}/{name}")));
+                for name in names {
+                    observe(&format!("{parent}/{name}"));
+                }
             }
             Response::Created { path, .. } => observe(path),
             Response::Multi(results) => {

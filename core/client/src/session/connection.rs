@@ -183,7 +183,9 @@ impl Drop for Connection {
         // Dropping `final_write` sends the close request. Normally, the client keeps `final_write`
         // until its last handle is dropped. If no handle is left, we drop `final_write` here.
         let final_write = self.stream.final_write(&self.out);
-        if let (Some(final_write), Some(client)) = (final_write, self.chain.upgrade()) {
+        if let Some(final_write) = final_write
+            && let Some(client) = self.chain.upgrade()
+        {
             client.close_on_drop(final_write);
         }
     }
@@ -306,7 +308,9 @@ impl Session {
     ) -> bool {
         let server_version = connection.server_version;
         let wants_data = matches!(&watch, Some(Target::Channel(_, sender)) if sender.wants_data);
-        if let (Some(kind), Some(target)) = (request.watch_kind(), watch) {
+        if let Some(target) = watch
+            && let Some(kind) = request.watch_kind()
+        {
             let path = self.server_path(request.path().unwrap_or_default());
             let path = self.watches.begin_add(kind, &path, target.key());
             pending.watch = Some((kind, path, target));
@@ -328,9 +332,10 @@ impl Session {
             let out = &mut connection.out;
             let request = adapted.as_ref().unwrap_or(&request);
             pending.kind = match (&pending.extension, request) {
-                (Some(it), Request::GetChildren { path, .. } | Request::Exists { path, .. }) => {
-                    wire::encode_extended(out, pending.xid, chroot, path, it)
-                }
+                (
+                    Some(extension),
+                    Request::GetChildren { path, .. } | Request::Exists { path, .. },
+                ) => wire::encode_extended(out, pending.xid, chroot, path, extension),
                 _ if wants_data && server_version == ServerVersion::V3_9 => {
                     wire::encode_with_data(out, pending.xid, chroot, server_version, request)
                 }
@@ -377,10 +382,12 @@ impl Session {
             (wanted && **watch_path == *path).then(|| target.key())
         });
         self.watches.begin_remove_all(kind, &path, unconfirmed);
-        let server_removal = match connection.server_version.has_independent_watches() {
-            true => Some(kind),
-            false if existed => self.release_server_watch(connection, kind, &path),
-            false => None,
+        let server_removal = if connection.server_version.has_independent_watches() {
+            Some(kind)
+        } else if existed {
+            self.release_server_watch(connection, kind, &path)
+        } else {
+            None
         };
         match server_removal {
             Some(kind) => wire::put_removal(&mut connection.out, pending.xid, kind, &path),

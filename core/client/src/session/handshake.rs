@@ -7,10 +7,12 @@ use pinfold_proto::frame;
 use pinfold_proto::records::{ConnectRequest, ConnectResponse};
 use tokio::time::{Instant, timeout};
 
-use super::{FailureLog, Session, version_detection};
+use super::version_detection::{self, DetectionError};
+use super::{FailureLog, Session};
+use crate::sasl::{self, SaslError};
 use crate::stream::Stream;
 use crate::wire::ServerVersion;
-use crate::{SessionState, SessionToken, sasl};
+use crate::{SessionState, SessionToken};
 
 /// The maximum size of a handshake response, in bytes.
 const MAX_HANDSHAKE: usize = 1024;
@@ -136,8 +138,8 @@ impl Session {
             let xids = [self.xid(), self.xid()];
             match sasl::authenticate(sasl, &mut stream, &mut input, xids).await {
                 Ok(()) => {}
-                Err(sasl::Failure::Io(error)) => return Err(error),
-                Err(sasl::Failure::Rejected(reason)) => return Ok(Attempt::AuthFailed(reason)),
+                Err(SaslError::Io(error)) => return Err(error),
+                Err(SaslError::Rejected(reason)) => return Ok(Attempt::AuthFailed(reason)),
             }
         }
         let known = self.versions.get(address);
@@ -145,20 +147,17 @@ impl Session {
         let detected = version_detection::detect(&mut stream, &mut input, credentials, known).await;
         let server_version = match self.versions.record(address, detected) {
             Ok(server_version) => server_version,
-            Err(version_detection::Failure::Unsupported(_)) => return Ok(Attempt::Reconnect),
-            Err(version_detection::Failure::AuthFailed(reason)) => {
+            Err(DetectionError::Unsupported(_)) => return Ok(Attempt::Reconnect),
+            Err(DetectionError::AuthFailed(reason)) => {
                 return Ok(Attempt::AuthFailed(reason.to_owned()));
             }
-            Err(version_detection::Failure::Io(error)) => return Err(error),
+            Err(DetectionError::Io(error)) => return Err(error),
         };
         if !self.provisional {
             shared.queue.set_established();
         }
-        shared.set_state(if self.read_only {
-            SessionState::ReadOnly
-        } else {
-            SessionState::Connected
-        });
+        let state = if self.read_only { SessionState::ReadOnly } else { SessionState::Connected };
+        shared.set_state(state);
         Ok(Attempt::Connected(stream, input, server_version))
     }
 

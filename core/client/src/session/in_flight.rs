@@ -89,12 +89,10 @@ impl PendingRequest {
     /// Converts a read back into a call, so that it can be sent again.
     pub(crate) fn into_call(self) -> Option<Call> {
         let Subject::Read(request) = self.subject else { return None };
-        let watch = self.watch.map(|(_, _, target)| target);
-        let lost_connections = self.lost_connections + 1;
         Some(Call {
-            watch,
+            watch: self.watch.map(|(_, _, target)| target),
             extension: self.extension,
-            lost_connections,
+            lost_connections: self.lost_connections + 1,
             outlives_session: self.outlives_session,
             ..Call::new(request, self.completion)
         })

@@ -35,7 +35,7 @@ pub(super) struct VersionCache {
 }
 
 /// The reason why version detection did not produce a usable connection.
-pub(super) enum Failure {
+pub(super) enum DetectionError {
     /// The server supports only the given version, and the connection must be reopened.
     Unsupported(ServerVersion),
     /// The server rejected the credentials, or requires credentials that were not provided.
@@ -43,9 +43,9 @@ pub(super) enum Failure {
     Io(io::Error),
 }
 
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Failure {
-        Failure::Io(error)
+impl From<io::Error> for DetectionError {
+    fn from(error: io::Error) -> DetectionError {
+        DetectionError::Io(error)
     }
 }
 
@@ -60,19 +60,19 @@ impl VersionCache {
     pub(super) fn record(
         &mut self,
         address: &str,
-        mut result: Result<ServerVersion, Failure>,
-    ) -> Result<ServerVersion, Failure> {
+        mut result: Result<ServerVersion, DetectionError>,
+    ) -> Result<ServerVersion, DetectionError> {
         let was_disconnected = self.disconnected.remove(address);
-        if let Err(Failure::Io(_)) = result {
+        if let Err(DetectionError::Io(_)) = result {
             // A single disconnect could just mean that the server has stopped. If the server
             // disconnects twice in a row, we assume that it does not support the request.
             if was_disconnected {
-                result = Err(Failure::Unsupported(ServerVersion::V3_5));
+                result = Err(DetectionError::Unsupported(ServerVersion::V3_5));
             } else {
                 self.disconnected.insert(address.to_owned());
             }
         }
-        if let Ok(server_version) | Err(Failure::Unsupported(server_version)) = result
+        if let Ok(server_version) | Err(DetectionError::Unsupported(server_version)) = result
             && self.get(address) != Some(server_version)
         {
             self.versions.insert(address.to_owned(), (server_version, Instant::now()));
@@ -87,7 +87,7 @@ pub(super) async fn detect(
     input: &mut BytesMut,
     credentials: Vec<(String, Bytes)>,
     known: Option<ServerVersion>,
-) -> Result<ServerVersion, Failure> {
+) -> Result<ServerVersion, DetectionError> {
     let mut exchange = Exchange { stream, input, out: BytesMut::new(), last_xid: 0 };
     for (scheme, auth) in credentials {
         let record = AuthPacket { kind: 0, scheme, auth: Some(auth) };
@@ -107,7 +107,7 @@ pub(super) async fn detect(
     exchange.put(OpCode::CheckWatches, &("/", WatcherType::Data as i32));
     exchange.put(OpCode::RemoveWatches, &("/", WatcherType::Any as i32));
     if exchange.response(ServerVersion::V3_4).await? == ErrorCode::NoNode.code() {
-        return Err(Failure::Unsupported(ServerVersion::V3_4));
+        return Err(DetectionError::Unsupported(ServerVersion::V3_4));
     }
     match exchange.response(ServerVersion::V3_5).await? {
         0 => {}
@@ -151,7 +151,7 @@ impl Exchange<'_> {
     ///
     /// If the server does not support the request, this method fails and reports `fallback` as the
     /// server's version.
-    async fn response(&mut self, fallback: ServerVersion) -> Result<i32, Failure> {
+    async fn response(&mut self, fallback: ServerVersion) -> Result<i32, DetectionError> {
         self.stream.write_all(&self.out.split()).await?;
         loop {
             let body = self.stream.read_frame(self.input, MAX_REPLY).await?;
@@ -160,13 +160,15 @@ impl Exchange<'_> {
             match (header.xid, ErrorCode::from_i32(header.err)) {
                 (_, Some(ErrorCode::SessionClosedRequireSaslAuth)) => {
                     let reason = "the server requires SASL authentication";
-                    return Err(Failure::AuthFailed(reason));
+                    return Err(DetectionError::AuthFailed(reason));
                 }
                 (XID_AUTH, code) if code != Some(ErrorCode::Ok) => {
-                    return Err(Failure::AuthFailed("the server rejected the credentials"));
+                    return Err(DetectionError::AuthFailed("the server rejected the credentials"));
                 }
                 (XID_AUTH | XID_NOTIFICATION, _) => {}
-                (_, Some(ErrorCode::Unimplemented)) => return Err(Failure::Unsupported(fallback)),
+                (_, Some(ErrorCode::Unimplemented)) => {
+                    return Err(DetectionError::Unsupported(fallback));
+                }
                 _ => return Ok(header.err),
             }
         }

@@ -65,15 +65,14 @@ pub(super) fn explain(error: Error, options: &Options, has_credentials: bool) ->
     let has_certificate = options.tls.as_ref().is_some_and(|tls| tls.cert_file.is_some());
     let is_anonymous = !has_credentials && !has_certificate && options.sasl.is_none();
     let needs_identity = options.default_acl.iter().any(|entry| entry.id.scheme == "auth");
-    error.with_hint(match is_anonymous && needs_identity {
-        true => {
-            "default_acl uses the scheme \"auth\", but this client has no identity; give it \
-             digest or SASL credentials, or a TLS certificate"
-        }
-        false if needs_identity && has_certificate => {
-            "if the call passed no ACL, check the schemes and IDs in default_acl; the scheme \
-             \"auth\" needs an identity, and a certificate without a subject has none"
-        }
-        false => "if the call passed no ACL, check the schemes and IDs in default_acl",
-    })
+    let hint = if needs_identity && is_anonymous {
+        "default_acl uses the scheme \"auth\", but this client has no identity; give it \
+         digest or SASL credentials, or a TLS certificate"
+    } else if needs_identity && has_certificate {
+        "if the call passed no ACL, check the schemes and IDs in default_acl; the scheme \
+         \"auth\" needs an identity, and a certificate without a subject has none"
+    } else {
+        "if the call passed no ACL, check the schemes and IDs in default_acl"
+    };
+    error.with_hint(hint)
 }

@@ -8,9 +8,9 @@ use pinfold_system::internal::lock;
 use crate::{Options, SessionToken};
 
 /// The token and credentials of a session.
-pub(crate) struct Identity(Mutex<Inner>);
+pub(crate) struct Identity(Mutex<IdentityState>);
 
-struct Inner {
+struct IdentityState {
     /// The session's ID and password, or `None` before a new session's first handshake.
     token: Option<SessionToken>,
     /// The credentials from the options, followed by the credentials added with `add_auth`.
@@ -19,10 +19,13 @@ struct Inner {
 
 impl Identity {
     pub(super) fn new(options: &Options) -> Identity {
-        Identity(Mutex::new(Inner { token: options.session, credentials: options.auth.clone() }))
+        Identity(Mutex::new(IdentityState {
+            token: options.session,
+            credentials: options.auth.clone(),
+        }))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, IdentityState> {
         lock(&self.0)
     }
 

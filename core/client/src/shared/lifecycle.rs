@@ -32,9 +32,11 @@ impl Lifecycle {
 
     /// Returns the lifecycle of the client's next session.
     pub(super) fn successor(&self) -> Lifecycle {
-        let client_state = self.client_state.clone();
-        let suspended = self.suspended.clone();
-        Lifecycle { client_state, suspended, ..Lifecycle::default() }
+        Lifecycle {
+            client_state: self.client_state.clone(),
+            suspended: self.suspended.clone(),
+            ..Lifecycle::default()
+        }
     }
 
     /// Marks this session as abandoned, and blocks new sessions from connecting.

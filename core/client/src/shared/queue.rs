@@ -71,7 +71,7 @@ pub(crate) enum Completion {
 /// The calls that the session task has not taken yet, in submission order.
 #[derive(Default)]
 pub(crate) struct CallQueue {
-    inner: Mutex<Inner>,
+    inner: Mutex<QueueState>,
     /// Wakes the session task when calls are queued.
     pub(crate) notify: Notify,
     task: OnceLock<Arc<Task>>,
@@ -81,7 +81,7 @@ pub(crate) struct CallQueue {
 }
 
 #[derive(Default)]
-struct Inner {
+struct QueueState {
     calls: Vec<Call>,
     /// Whether the session task has been woken for the queued calls.
     woken: bool,
@@ -108,7 +108,7 @@ pub(super) enum Wake {
 }
 
 impl CallQueue {
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
         lock(&self.inner)
     }
 
@@ -161,12 +161,11 @@ impl CallQueue {
         // woken it. The task ignores those other calls while it is disconnected.
         let must_wake = is_close || (!is_deferred && !queue.woken);
         queue.woken |= must_wake;
+        if !must_wake {
+            return Ok(Wake::Skip);
+        }
         let is_idle = in_flight == 0 && queue.established && !is_close;
-        Ok(match must_wake {
-            true if is_idle => Wake::Poll,
-            true => Wake::Notify,
-            false => Wake::Skip,
-        })
+        Ok(if is_idle { Wake::Poll } else { Wake::Notify })
     }
 
     /// Wakes the session task. If both `wake` and `may_poll` allow it, this method polls the task
@@ -204,11 +203,12 @@ impl CallQueue {
     /// Waits until calls are queued and the session task has been woken to process them.
     pub(crate) async fn ready(&self) {
         let mut notified = pin!(self.notify.notified());
-        poll_fn(
-            |context| {
-                if self.is_ready() { Poll::Ready(()) } else { notified.as_mut().poll(context) }
-            },
-        )
+        poll_fn(|context| {
+            if self.is_ready() {
+                return Poll::Ready(());
+            }
+            notified.as_mut().poll(context)
+        })
         .await;
     }
 

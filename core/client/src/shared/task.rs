@@ -20,10 +20,10 @@ type BoxFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// A task that runs on the runtime but can also be polled from other threads.
 pub(crate) struct Task {
     runtime: Handle,
-    state: Mutex<State>,
+    state: Mutex<TaskState>,
 }
 
-struct State {
+struct TaskState {
     /// The task's future. This is `None` while a thread is polling it and after it has finished.
     future: Option<BoxFuture>,
     /// The waker that schedules the task on the runtime.
@@ -40,13 +40,13 @@ impl Task {
         future: impl Future<Output = ()> + Send + 'static,
     ) -> Arc<Task> {
         let future: Option<BoxFuture> = Some(Box::pin(future));
-        let state = State { future, waker: None, missed_wakeup: false, is_finished: false };
+        let state = TaskState { future, waker: None, missed_wakeup: false, is_finished: false };
         let task = Arc::new(Task { runtime: runtime.clone(), state: Mutex::new(state) });
         runtime.spawn(Spawned(task.clone()));
         task
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, TaskState> {
         lock(&self.state)
     }
 

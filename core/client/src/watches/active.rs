@@ -90,7 +90,9 @@ impl ActiveWatches {
             self.by_watcher.remove(&watcher_key);
         }
         let Entry { kind, path, .. } = entry;
-        if let (Some(counts), Some(slot)) = (self.counts.get_mut(&path), slot(kind)) {
+        if let Some(counts) = self.counts.get_mut(&path)
+            && let Some(slot) = slot(kind)
+        {
             counts[slot] = counts[slot].saturating_sub(1);
             if *counts == [0; SLOTS] {
                 self.counts.remove(&path);

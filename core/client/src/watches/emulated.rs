@@ -326,9 +326,12 @@ impl Tree {
         let Some(node) = self.nodes.get_mut(path) else { return };
         if !std::mem::replace(&mut node.probing[aspect as usize], true) {
             self.initial_probes += usize::from(is_initial);
-            let path = path.clone();
-            let root = self.root.clone();
-            out.probes.push_back(Probe { path, aspect, root, is_initial });
+            out.probes.push_back(Probe {
+                path: path.clone(),
+                aspect,
+                root: self.root.clone(),
+                is_initial,
+            });
         }
     }
 

@@ -69,7 +69,11 @@ pub(crate) fn fill_stats(response: &mut Response, nodes: &[Option<NewNode>], cre
         }
     };
     match response {
-        Response::Created { stat, .. } => nodes.iter().for_each(|node| put(stat, node)),
+        Response::Created { stat, .. } => {
+            for node in nodes {
+                put(stat, node);
+            }
+        }
         Response::Multi(results) => {
             for (result, node) in results.iter_mut().zip(nodes) {
                 if let MultiResult::Created { stat, .. } = result {

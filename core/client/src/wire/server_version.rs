@@ -120,9 +120,13 @@ mod tests {
     use crate::Acl;
 
     fn create(mode: CreateMode) -> MultiOp {
-        let path = "/x".to_owned();
-        let acl = Acl::open_unsafe();
-        MultiOp::Create { path, data: None, mode, acl, ttl_ms: 0 }
+        MultiOp::Create {
+            path: "/x".to_owned(),
+            data: None,
+            mode,
+            acl: Acl::open_unsafe(),
+            ttl_ms: 0,
+        }
     }
 
     #[test]

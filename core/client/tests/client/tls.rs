@@ -290,7 +290,10 @@ async fn new_sessions_use_the_latest_usable_files() {
         client.resume();
         client = client.living();
         let identities = client.who_am_i().await.unwrap();
-        assert!(identities.iter().any(|it| it.user == expected), "{expected}: {identities:?}");
+        assert!(
+            identities.iter().any(|identity| identity.user == expected),
+            "{expected}: {identities:?}"
+        );
     }
 }
 
@@ -311,5 +314,5 @@ async fn certificate_without_a_subject_has_no_identity() {
     let cert_file = Some(write(dir.path(), "client.pem", &authority.issue_without_subject().pem()));
     let tls = Some(Tls { ca_file: Some(ca_file), cert_file, ..Tls::default() });
     let client = Client::connect(Options { tls, ..options(localhost(&server)) }).await.unwrap();
-    assert!(client.who_am_i().await.unwrap().iter().all(|it| it.scheme == "ip"));
+    assert!(client.who_am_i().await.unwrap().iter().all(|identity| identity.scheme == "ip"));
 }

@@ -46,20 +46,22 @@ fn event_accessor(out: &mut String, accessor: &Accessor, field: &FieldType) {
         Kind::Bytes => (
             "length: Option<&mut MaybeUninit<usize>>",
             "if let Some(length) = length { \
-             length.write(event.map_or(0, |it| it.payload_length)); }",
+             length.write(event.map_or(0, |event| event.payload_length)); }",
         ),
         _ => ("", ""),
     };
     let variants = API.variants("recipe_event_kind").iter();
-    let values: Vec<i32> =
-        variants.filter(|it| accessor.kinds.contains(&it.name)).map(|it| it.value).collect();
+    let values: Vec<i32> = variants
+        .filter(|variant| accessor.kinds.contains(&variant.name))
+        .map(|variant| variant.value)
+        .collect();
     doc(out, &format!("{} {note}", accessor.doc()));
     let _ = writeln!(
         out,
         "#[unsafe(no_mangle)] pub extern \"C\" fn pinfold_recipe_event_{}(\
          event: Option<&pinfold_recipe_event_t>, {length}) -> {kind} {{\
-         let event = event.filter(|it| {values:?}.contains(&it.kind)); {store_length}\
-         event.map_or({empty}, |it| it.{}) }}\n",
+         let event = event.filter(|event| {values:?}.contains(&event.kind)); {store_length}\
+         event.map_or({empty}, |event| event.{}) }}\n",
         accessor.name, field.name
     );
 }

@@ -13,7 +13,9 @@ pub(super) fn outputs() -> Outputs {
     out.push_str(
         "use crate::kinds::{pinfold_server_t, pinfold_status_t};\nuse crate::server::control;\n\n",
     );
-    API.server_operations.iter().for_each(|operation| function(&mut out, operation));
+    for operation in API.server_operations {
+        function(&mut out, operation);
+    }
     vec![(generated_path("controls"), formatted(&out))]
 }
 

@@ -107,7 +107,9 @@ const IMPORTS: &[(&str, &[&str])] = &[
 /// Returns the formatted source of a module that defines `functions`.
 pub(super) fn module(summary: &str, functions: &[Function]) -> String {
     let mut body = String::new();
-    functions.iter().for_each(|function| function.write(&mut body));
+    for function in functions {
+        function.write(&mut body);
+    }
     let mut out = format!("//! {summary}\n//!\n//! {GENERATED_NOTICE}\n\n");
     for (path, names) in IMPORTS {
         let used: Vec<&str> = names.iter().copied().filter(|name| has_word(&body, name)).collect();

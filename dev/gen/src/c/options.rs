@@ -99,7 +99,9 @@ fn client_options(out: &mut String) {
     let added = API.options.iter().map(|arg| arg.name).filter(|name| !released.contains(name));
     let mut fields = Fields::default();
     for member in released.iter().copied().chain(added) {
-        c_only_fields(member).iter().for_each(|(name, kind, doc)| fields.zero(name, kind, doc));
+        for (name, kind, doc) in c_only_fields(member) {
+            fields.zero(name, kind, doc);
+        }
         let is_member = |arg: &&Arg| arg.name == member && arg.kind != Kind::AuthList;
         if let Some(arg) = API.options.iter().find(is_member) {
             fields.option(arg, &client_note(arg), !released.contains(&member));
@@ -110,7 +112,8 @@ fn client_options(out: &mut String) {
         "impl pinfold_client_options_t {\n\
          /// Copies the options, which must have come from C in the current call.\n\
          pub(crate) fn to_glue(self) -> Result<Options, Failure> {\n\
-         let (given, mut options) = (self, Options::default());\n",
+         let given = self;\n\
+         let mut options = Options::default();\n",
     );
     for arg in API.options {
         let _ = writeln!(out, "options.set({:?}, {})?;", arg.name, value(arg));
@@ -166,7 +169,8 @@ impl Fields {
     /// The size of a struct includes any padding at its end. Without explicit padding, the next
     /// option could lie within the size that an older program reports, and be read uninitialized.
     fn option(&mut self, arg: &Arg, note: &str, is_padded: bool) {
-        let (name, doc) = (arg.name, with_c_error_names(arg.doc) + note);
+        let name = arg.name;
+        let doc = with_c_error_names(arg.doc) + note;
         match arg.kind {
             Kind::Text => self.zero(name, "*const c_char", &doc),
             Kind::TextList | Kind::Properties | Kind::AclList => {
@@ -217,7 +221,9 @@ fn set_functions(out: &mut String, name: &str, options: &[Arg]) {
     out.push_str("/// Converts the options to arguments, in the order of the API table.\n");
     out.push_str("pub(crate) fn arguments(self) -> Result<Vec<Argument>, Failure> {\n");
     out.push_str("let given = self.read()?;\nOk(vec![");
-    options.iter().for_each(|arg| _ = writeln!(out, "{}.into(),", value(arg)));
+    for arg in options {
+        let _ = writeln!(out, "{}.into(),", value(arg));
+    }
     out.push_str("])\n}\n}\n\n");
     doc(
         out,
@@ -236,7 +242,8 @@ fn set_functions(out: &mut String, name: &str, options: &[Arg]) {
 
 /// Returns the expression that copies the option `arg` out of the struct `given`.
 fn value(arg: &Arg) -> String {
-    let (field, name) = (format!("given.{}", arg.name), format!("\"options.{}\"", arg.name));
+    let field = format!("given.{}", arg.name);
+    let name = format!("\"options.{}\"", arg.name);
     let count = format!("given.{}_count", singular(arg.name));
     match (arg.kind, arg.default) {
         (Kind::Text, None) => format!("text({field}).required({name})?"),

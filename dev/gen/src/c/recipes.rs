@@ -51,7 +51,8 @@ pub(super) fn arguments(operation: &Operation) -> &'static [Arg] {
 /// one of [`LATER_ARGUMENTS`]. One function takes that argument and the other omits it, because C
 /// has no default arguments.
 fn functions(operation: &Operation) -> Vec<Function> {
-    let (name, args) = (operation.name, arguments(operation));
+    let name = operation.name;
+    let args = arguments(operation);
     let full_name = full_function_name(operation);
     match args.split_last() {
         Some((_, leading)) if full_name != name => {
@@ -82,7 +83,8 @@ fn function(operation: &Operation, name: &str, args: &'static [Arg]) -> Function
         parameters.push_str("listener: Option<&pinfold_listener_t>,");
     }
     let values: Vec<String> = own.iter().map(value).collect();
-    let (operation_name, values) = (operation.name, values.join(", "));
+    let operation_name = operation.name;
+    let values = values.join(", ");
     let (prelude, op) = match set {
         None => (
             listener_check(operation) + &result_check(operation),
@@ -132,7 +134,7 @@ pub(super) fn emits_events(operation: &Operation) -> bool {
     let name = operation.result.strip_prefix("nullable_").unwrap_or(operation.result);
     let record = API.records.iter().find(|record| record.name == name);
     name == "recipe"
-        || record.is_some_and(|it| it.fields.iter().any(|field| field.kind == Kind::Recipe))
+        || record.is_some_and(|record| record.fields.iter().any(|field| field.kind == Kind::Recipe))
 }
 
 /// Returns `true` if `operation` returns a handle that is useless without a listener.

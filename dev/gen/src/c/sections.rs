@@ -40,7 +40,7 @@ impl Section {
 
 /// Returns all sections in header order.
 fn sections() -> Vec<Section> {
-    let first_enum = API.enums.first().map_or("", |one| one.doc);
+    let first_enum = API.enums.first().map_or("", |entry| entry.doc);
     let mut all = vec![
         Section::declarations("Status codes.", "typedef int32_t pinfold_status_t"),
         Section::declarations("Enumerations.", first_enum),
@@ -74,14 +74,16 @@ fn sections() -> Vec<Section> {
         Section::functions("Task options.", vec![rust::generated_path("options")]),
     ]);
     let recipes = API.recipes.iter();
-    all.extend(recipes.map(|it| Section::functions(it.doc, vec![recipes::module_of(it)])));
+    all.extend(
+        recipes.map(|recipe| Section::functions(recipe.doc, vec![recipes::module_of(recipe)])),
+    );
     all
 }
 
 /// Returns the source files for cbindgen to parse, in header order.
 pub(super) fn sources() -> Vec<PathBuf> {
     let types = PathBuf::from("bindings/c/src/kinds.rs");
-    [types].into_iter().chain(sections().into_iter().flat_map(|it| it.sources)).collect()
+    [types].into_iter().chain(sections().into_iter().flat_map(|section| section.sources)).collect()
 }
 
 /// Returns the table of contents, formatted as lines of a C comment.
@@ -105,11 +107,15 @@ pub(super) fn with_titles(header: &str) -> String {
             panic!("cannot find {marker:?}, which starts header section {title:?}");
         };
         let rest = lines.split_off(comment_start(&lines, found));
-        lines.iter().for_each(|line| out.extend([line, "\n"]));
+        for line in lines {
+            out.extend([line, "\n"]);
+        }
         let _ = writeln!(out, "/* {rule}\n * [{}] {title}\n * {rule} */\n", index + 1);
         lines = rest;
     }
-    lines.iter().for_each(|line| out.extend([line, "\n"]));
+    for line in lines {
+        out.extend([line, "\n"]);
+    }
     out
 }
 

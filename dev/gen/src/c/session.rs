@@ -164,7 +164,8 @@ fn value(arg: &Arg) -> String {
         Kind::Bytes => format!("{name}.copied({name}_length, \"{name}\", {LIMIT})?"),
         // Only the data of a znode can be null, so the operation has a path.
         Kind::NullableBytes => format!(
-            "{name}.nullable({name}_length, \"{name}\", {LIMIT}).map_err(|it| path.locate(it))?"
+            "{name}.nullable({name}_length, \"{name}\", {LIMIT})\
+             .map_err(|error| path.locate(error))?"
         ),
         Kind::AclList => format!("{name}.copied({name}_count)?"),
         Kind::MultiOps => format!("Multi::copies({name})?"),

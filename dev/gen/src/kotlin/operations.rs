@@ -4,7 +4,7 @@
 //! extension functions, which the handwritten recipe classes call.
 
 use super::records::{class, converter_name};
-use super::{Parameter, WIDTH, camel, doc, head};
+use super::{KotlinParameter, WIDTH, camel, doc, head};
 use pinfold_glue::api::{API, Arg, Kind, Operation, RecordType};
 use std::fmt::Write;
 
@@ -36,7 +36,9 @@ pub(super) fn session_operations() -> String {
         "public abstract class Operations internal constructor(internal val session: Session) {{"
     );
     let mut first = true;
-    for operation in API.operations.iter().filter(|one| !HANDWRITTEN.contains(&one.name)) {
+    for operation in
+        API.operations.iter().filter(|operation| !HANDWRITTEN.contains(&operation.name))
+    {
         if !std::mem::take(&mut first) {
             out.push('\n');
         }
@@ -118,7 +120,7 @@ fn operation_doc(out: &mut String, operation: &Operation, args: &[&Arg]) {
     let mut lines = tag("", "", operation.doc);
     lines.push(String::new());
     for arg in args {
-        lines.extend(tag("@param", &Parameter::of(arg).name, arg.doc));
+        lines.extend(tag("@param", &KotlinParameter::of(arg).name, arg.doc));
     }
     for name in operation.errors.iter().filter(|name| !super::is_argument_error(name)) {
         lines.push(format!("@throws {}", super::exception(name)));
@@ -153,17 +155,17 @@ fn function(out: &mut String, prefix: &str, operation: &Operation, args: &[&Arg]
         call
     };
     parameters.extend(args[..leading].iter().map(|arg| {
-        let one = Parameter::of(arg);
+        let parameter = KotlinParameter::of(arg);
         if arg.default.is_some() && is_public {
-            format!("{}: {} = {}", one.name, one.kind, one.default)
+            format!("{}: {} = {}", parameter.name, parameter.kind, parameter.default)
         } else {
-            format!("{}: {}", one.name, one.kind)
+            format!("{}: {}", parameter.name, parameter.kind)
         }
     }));
     let sent = operation.args.len() - (args.len() - leading);
     arguments.extend(operation.args[..sent].iter().map(|arg| match arg.name {
         "watch" => "value(false)".to_owned(),
-        _ => Parameter::of(arg).value(),
+        _ => KotlinParameter::of(arg).value(),
     }));
     if let Some(set) = set {
         parameters.push(format!("options: {}", super::pascal(set.name)));
@@ -185,7 +187,7 @@ fn has_handle(result: &str) -> bool {
     let name = result.strip_prefix("nullable_").unwrap_or(result);
     let record = API.records.iter().find(|record| record.name == name);
     let record_has_handle =
-        record.is_some_and(|it| it.fields.iter().any(|field| field.kind == Kind::Recipe));
+        record.is_some_and(|record| record.fields.iter().any(|field| field.kind == Kind::Recipe));
     name == "recipe" || record_has_handle
 }
 
@@ -194,11 +196,13 @@ fn watch_variant(out: &mut String, operation: &Operation, args: &[&Arg]) {
     let (kind, conversion) = result(operation.result);
     let name = camel(operation.name);
     let parameters = args.iter().map(|arg| {
-        let one = Parameter::of(arg);
-        format!("{}: {}", one.name, one.kind)
+        let parameter = KotlinParameter::of(arg);
+        format!("{}: {}", parameter.name, parameter.kind)
     });
-    let arguments = args.iter().map(|arg| Parameter::of(arg).value()).chain(["value(true)".into()]);
-    let (parameters, arguments) = (parameters.collect::<Vec<_>>(), arguments.collect::<Vec<_>>());
+    let arguments =
+        args.iter().map(|arg| KotlinParameter::of(arg).value()).chain(["value(true)".into()]);
+    let parameters = parameters.collect::<Vec<_>>();
+    let arguments = arguments.collect::<Vec<_>>();
     let _ = writeln!(
         out,
         "    public suspend fun {name}AndWatch({}): Watched<{kind}> =",
@@ -220,7 +224,9 @@ fn write_list(out: &mut String, indent: &str, prefix: &str, parts: &[String], en
         return;
     }
     let _ = writeln!(out, "{indent}{prefix}(");
-    parts.iter().for_each(|part| _ = writeln!(out, "{indent}    {part},"));
+    for part in parts {
+        let _ = writeln!(out, "{indent}    {part},");
+    }
     let _ = write!(out, "{indent}){end}");
 }
 

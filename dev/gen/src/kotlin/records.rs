@@ -13,7 +13,9 @@ const INTERNAL: &[&str] = &["recipe_event"];
 pub(super) fn write(out: &mut String) {
     // `Acl` is written by hand because it defines constants.
     let generated = API.records.iter().filter(|record| record.name != "acl");
-    generated.for_each(|record| record_class(out, record));
+    for record in generated {
+        record_class(out, record);
+    }
 }
 
 /// Returns the name of the Kotlin class for `record`.
@@ -65,8 +67,9 @@ fn record_class(out: &mut String, record: &RecordType) {
 /// Accessors of events are left out, because Kotlin has a class for each kind of event.
 fn accessors(out: &mut String, record: &RecordType) {
     let mut body = String::new();
-    for (accessor, field) in record.accessors().filter(|(it, _)| it.kinds.is_empty()) {
-        let (name, kind) = (camel(accessor.name), read(field).0);
+    for (accessor, field) in record.accessors().filter(|(accessor, _)| accessor.kinds.is_empty()) {
+        let name = camel(accessor.name);
+        let kind = read(field).0;
         doc(&mut body, "    ", &accessor.doc());
         let _ = writeln!(body, "    public val {name}: {kind} get() = {}", property(field));
     }
@@ -84,7 +87,9 @@ fn equality_methods(out: &mut String, name: &str, fields: &[FieldType]) {
     let parts: Vec<_> = parts.collect();
     let _ = writeln!(out, ") {{");
     let _ = writeln!(out, "    private fun contents(): List<Any?> =\n        listOf(");
-    parts.iter().for_each(|part| _ = writeln!(out, "            {part},"));
+    for part in parts {
+        let _ = writeln!(out, "            {part},");
+    }
     let _ = writeln!(out, "        )\n");
     let _ = writeln!(out, "    override fun equals(other: Any?): Boolean =");
     let _ = writeln!(out, "        other is {name} && contents() == other.contents()\n");
@@ -99,7 +104,7 @@ fn property(field: &FieldType) -> String {
 /// Returns the Kotlin type of `field` and the expression that converts the native value `it`.
 fn read(field: &FieldType) -> (String, String) {
     if let Some((_, is_nullable)) = TIMES.iter().find(|(name, _)| *name == field.name) {
-        return if is_nullable {
+        return if *is_nullable {
             ("Instant?".into(), "it.instantOrNull".into())
         } else {
             ("Instant".into(), "it.instant".into())

@@ -6,7 +6,8 @@ use std::fmt::Write as _;
 
 /// Appends a property that reads `field`.
 pub(super) fn property(out: &mut String, accessor: &Accessor, field: &FieldType) {
-    let (name, kind) = (accessor.name, kind_name(field.kind, false));
+    let name = accessor.name;
+    let kind = kind_name(field.kind, false);
     let _ = writeln!(out, "\n    @property\n    def {name}(self) -> {kind}:");
     let _ = writeln!(out, "        \"\"\"{}\"\"\"", accessor.doc().replace('`', "``"));
     let empty = match field.kind {

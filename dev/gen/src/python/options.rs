@@ -51,9 +51,11 @@ pub(super) fn module() -> String {
 }
 
 fn constructor(out: &mut String) {
-    let (mut parameters, mut values) = (String::new(), String::new());
+    let mut parameters = String::new();
+    let mut values = String::new();
     for arg in API.options {
-        let (name, kind) = (arg.name, option_type(arg));
+        let name = arg.name;
+        let kind = option_type(arg);
         let _ = match arg.default {
             Some(default) => writeln!(parameters, "        {name}: {kind} = {},", literal(default)),
             None => writeln!(parameters, "        {name}: {kind},\n        *,"),

@@ -34,9 +34,12 @@ pub(super) struct Subscription {
 
 impl Subscription {
     pub(super) fn new(source: Source, inbox: Arc<Inbox>, handle: u64) -> Subscription {
-        let source = Mutex::new((source, 0));
-        let limit = watch::Sender::new(None);
-        Subscription { source, limit, inbox, handle }
+        Subscription {
+            source: Mutex::new((source, 0)),
+            limit: watch::Sender::new(None),
+            inbox,
+            handle,
+        }
     }
 
     pub(super) fn raise_limit(&self, limit: u64) {

@@ -27,7 +27,9 @@ impl Session {
                 Ok(None) => return Ok(()),
                 Ok(Some(frame)) => {
                     let handled = self.handle_frame(connection, frame);
-                    self.watches.overflowed.drain(..).for_each(|key| self.shared.remove_watch(key));
+                    for key in self.watches.overflowed.drain(..) {
+                        self.shared.remove_watch(key);
+                    }
                     handled?;
                 }
                 Err(error) => {

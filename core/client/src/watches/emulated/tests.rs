@@ -113,9 +113,9 @@ fn reading_after_each_event_converges_on_the_server_state() {
         let mut random = Random(seed);
         let mut server = Server::default();
         server.nodes.insert("/".to_owned(), Stat::default());
-        (0..random.below(20)).for_each(|_| {
+        for _ in 0..random.below(20) {
             server.change(PATHS[random.below(7) as usize], random.below(3) == 0);
-        });
+        }
         let mut emulated = EmulatedWatches::default();
         let mut copy = BTreeMap::new();
         let mode = AddWatchMode::PersistentRecursive;
@@ -138,7 +138,9 @@ fn reading_after_each_event_converges_on_the_server_state() {
                         emulated.observe(&path);
                         copy.insert(path, data);
                     }
-                    Some(Response::Read(path, None)) => drop(copy.remove(&path)),
+                    Some(Response::Read(path, None)) => {
+                        copy.remove(&path);
+                    }
                     None if changes == 0 && server.requests.is_empty() => break,
                     None => {}
                 },

@@ -210,18 +210,22 @@ pub(super) fn source() -> String {
     out.push_str(include_str!("leader.hpp"));
     for (prefix, _) in PATH_RECIPES {
         let own: Vec<&Operation> =
-            all_operations().filter(|it| path_prefix(it) == Some(*prefix)).collect();
-        let summary =
-            own.first().and_then(|it| API.recipe(it.name)).map_or("", |found| found.0.doc);
+            all_operations().filter(|operation| path_prefix(operation) == Some(*prefix)).collect();
+        let summary = own
+            .first()
+            .and_then(|operation| API.recipe(operation.name))
+            .map_or("", |found| found.0.doc);
         open_class(&mut out, &format!("{}Calls", pascal(prefix)), summary, Target::Path);
-        own.iter().for_each(|it| method(&mut out, it, method_name(it.name), Target::Path));
+        for operation in &own {
+            method(&mut out, operation, method_name(operation.name), Target::Path);
+        }
         if *prefix == "election" {
             out.push_str(ELECTION_METHODS);
         }
         out.push_str("};\n\n");
     }
     open_class(&mut out, "ClientCalls", "The operations of a client.", Target::Client);
-    for operation in API.operations.iter().filter(|it| !is_for_handle(it)) {
+    for operation in API.operations.iter().filter(|operation| !is_for_handle(operation)) {
         method(&mut out, operation, method_name(operation.name), Target::Client);
     }
     for operation in all_operations() {
@@ -230,8 +234,10 @@ pub(super) fn source() -> String {
         }
     }
     for (prefix, accessor) in PATH_RECIPES {
-        let summary = all_operations().find(|it| path_prefix(it) == Some(*prefix));
-        let summary = summary.and_then(|it| API.recipe(it.name)).map_or("", |found| found.0.doc);
+        let summary = all_operations().find(|operation| path_prefix(operation) == Some(*prefix));
+        let summary = summary
+            .and_then(|operation| API.recipe(operation.name))
+            .map_or("", |found| found.0.doc);
         comment(&mut out, "    ", summary);
         let class = pascal(prefix);
         let _ = writeln!(
@@ -253,7 +259,8 @@ pub(super) fn controls() -> String {
             comment(&mut out, "    ", &format!("- `{}`: {}", parameter.name, parameter.doc));
         }
         let declared: Vec<String> = parameters.iter().map(Parameter::with_default).collect();
-        let passed: String = parameters.iter().map(|it| format!(", {}", it.passed)).collect();
+        let passed: String =
+            parameters.iter().map(|parameter| format!(", {}", parameter.passed)).collect();
         let name = operation.name;
         out.push_str(&list(&format!("    Answer<void> {name}("), &declared, ") const {"));
         let _ = writeln!(
@@ -330,7 +337,8 @@ const FAIL_CLAIM_ON_EXCEPTION: &str = r#"        if (std::uncaught_exceptions() 
 /// Closes the class for `handle` and declares the `Owned` alias that manages its lifetime.
 fn close_handle_class(out: &mut String, handle: &Handle) {
     let name = handle.name;
-    let (last, fields) = (handle.calls.last().unwrap_or(&""), fields(handle));
+    let last = handle.calls.last().unwrap_or(&"");
+    let fields = fields(handle);
     let prefix = if API.recipe(last).is_some() { "" } else { "client_" };
     let (limit, unwinding) = match name {
         "Claim" => ("PINFOLD_FOREVER", FAIL_CLAIM_ON_EXCEPTION),
@@ -397,7 +405,9 @@ fn method(out: &mut String, operation: &Operation, name: &str, target: Target) {
     let doc = with_c_error_names(operation.doc.trim_end_matches(NULL_ON_TIMEOUT));
     comment(out, "    ", &doc);
     let signature = Signature::new(operation, target, false);
-    signature.parameters.iter().for_each(|it| comment(out, "    ", &it.doc));
+    for parameter in &signature.parameters {
+        comment(out, "    ", &parameter.doc);
+    }
     if !operation.errors.is_empty() {
         let errors: Vec<String> =
             operation.errors.iter().map(|name| format!("PINFOLD_ERR_{name}")).collect();
@@ -448,9 +458,9 @@ impl Signature {
             is_try,
         };
         let (own, set) = recipes::split(recipes::arguments(operation));
-        own.iter()
-            .skip(usize::from(target != Target::Client))
-            .for_each(|arg| signature.add_argument(arg));
+        for arg in own.iter().skip(usize::from(target != Target::Client)) {
+            signature.add_argument(arg);
+        }
         if operation.name == "create" {
             // The C function takes the TTL before the ACL.
             let ttl_index = signature.passed.len() - 2;
@@ -528,7 +538,8 @@ impl Signature {
         } else {
             (result_type.clone(), "invoke")
         };
-        let parameters: Vec<String> = self.parameters.iter().map(|it| it.text.clone()).collect();
+        let parameters: Vec<String> =
+            self.parameters.iter().map(|parameter| parameter.text.clone()).collect();
         out.push_str(&list(
             &format!("    Answer<{return_type}> {name}("),
             &parameters,
@@ -551,7 +562,8 @@ impl Signature {
 
 /// Returns the C++ type of the result of `operation`.
 fn result_type(operation: &Operation) -> String {
-    if let Some(handle) = HANDLES.iter().find(|it| it.created_by.contains(&operation.name)) {
+    if let Some(handle) = HANDLES.iter().find(|handle| handle.created_by.contains(&operation.name))
+    {
         return format!("Basic{}<Waiting>", handle.name);
     }
     let result = operation.result;

@@ -124,7 +124,8 @@ fn conversion(out: &mut String, name: &str, options: &[Arg]) {
     let _ = writeln!(out, "    explicit COptions(const {class}& from) {{");
     let _ = writeln!(out, "        pinfold_{name}_init(&to, sizeof to);");
     for arg in options.iter().filter(|arg| arg.kind != Kind::AuthList) {
-        let (field, given) = (arg.name, format!("from.{}", without_unit(arg.name)));
+        let field = arg.name;
+        let given = format!("from.{}", without_unit(arg.name));
         let value = match arg.kind {
             Kind::Text => format!("store({given})"),
             Kind::TextList | Kind::Properties => {

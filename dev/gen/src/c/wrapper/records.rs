@@ -20,7 +20,8 @@ pub(super) fn source() -> String {
         let matches = |result: &&str| result.strip_prefix("nullable_").unwrap_or(result) == name;
         results.iter().any(|result| matches(result) || singular(result) == name)
     };
-    let (mut structs, mut readers) = (String::new(), String::new());
+    let mut structs = String::new();
+    let mut readers = String::new();
     for record in API.records {
         let is_event = EVENTS.contains(&record.name);
         if record.name == "stat" || !(is_event || is_result(record.name)) {
@@ -65,7 +66,8 @@ fn structure(out: &mut String, record: &RecordType) {
     for (accessor, field) in record.accessors() {
         let is_kind = |kind: &&str| format!("kind == RecipeEventKind::{kind}");
         let kinds: Vec<String> = accessor.kinds.iter().map(is_kind).collect();
-        let (kind, name) = (kind(record, field), field.name);
+        let kind = kind(record, field);
+        let name = field.name;
         let value = match kinds.join(" ||\n               ") {
             any if any.is_empty() => name.to_owned(),
             any => format!("{any} ? {name} : {kind}()"),
@@ -125,7 +127,8 @@ fn write_reader(out: &mut String, record: &RecordType) {
 }
 
 fn read_field(record: &RecordType, field: &FieldType) -> String {
-    let (name, accessor) = (without_unit(field.name), accessor(field));
+    let name = without_unit(field.name);
+    let accessor = accessor(field);
     let kind = kind(record, field);
     let value = match (record.name, field.kind) {
         (_, Kind::Stat) => return format!("pinfold_reply_stat(source.reply, &value.{name});"),
