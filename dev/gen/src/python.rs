@@ -1,7 +1,7 @@
 //! Generates the Python package's enumerations, exceptions, records, operations and type stubs from
 //! the API table.
 //!
-//! The stubs are built from the templates in the `python` directory. In a template, `Reply[T]`
+//! The stubs are built from the templates in `python/templates`. In a template, `Reply[T]`
 //! becomes `T` for the blocking client and `Answer[T]` for pipelines and the asyncio client. The
 //! line `# operations` is replaced with the session operations, `# vocabulary` with the imports of
 //! the enumerations and records that the stub uses, and `# exports` with the module's `__all__`.
@@ -55,15 +55,16 @@ const EXTRA_ATTRIBUTES: &[(&str, &[&str])] = &[
 pub(crate) fn outputs() -> Outputs {
     let package = Path::new(PACKAGE);
     let stub = |template: &str, reply: fn(&str) -> String| fill(template, reply);
-    let client = include_str!("python/client.pyi");
-    let recipes = include_str!("python/recipes.pyi");
+    let client = include_str!("../../../python/templates/client.pyi");
+    let pipeline = include_str!("../../../python/templates/pipeline.pyi");
+    let recipes = include_str!("../../../python/templates/recipes.pyi");
     vec![
         (package.join("_vocabulary.py"), vocabulary()),
         (package.join("_operations.py"), operations()),
         (package.join("_client/table.py"), options::module()),
         (package.join("_native.pyi"), native()),
         (package.join("client.pyi"), stub(&select_variant(client, false), blocking)),
-        (package.join("pipeline.pyi"), fill(include_str!("python/pipeline.pyi"), pipelined)),
+        (package.join("pipeline.pyi"), fill(pipeline, pipelined)),
         (package.join("asyncio/client.pyi"), stub(&select_variant(client, true), awaitable)),
         (package.join("recipes.pyi"), stub(&select_variant(recipes, false), blocking)),
         (package.join("asyncio/recipes.pyi"), stub(&select_variant(recipes, true), awaitable)),
@@ -83,7 +84,7 @@ fn vocabulary() -> String {
     }
     for entry in plain_records() {
         if entry.name == "children" {
-            body.push_str(include_str!("python/children.py"));
+            body.push_str(include_str!("../../../python/templates/children.py"));
             names.push("Children".to_owned());
             continue;
         }
@@ -132,7 +133,7 @@ fn vocabulary() -> String {
         let _ = writeln!(out, "{name}: tuple[str, ...] = (\n{})", options.concat());
     }
     out.push_str(&body);
-    out.push_str(include_str!("python/acl.py"));
+    out.push_str(include_str!("../../../python/templates/acl.py"));
     out
 }
 
@@ -199,7 +200,7 @@ fn record(out: &mut String, entry: &RecordType, names: &mut Vec<String>) {
         }
     }
     if is_stat {
-        out.push_str(include_str!("python/stat.py"));
+        out.push_str(include_str!("../../../python/templates/stat.py"));
     }
     names.push(name);
 }
@@ -453,7 +454,7 @@ fn replace_reply_types(line: &str, reply: fn(&str) -> String) -> String {
 }
 
 fn native() -> String {
-    let mut out = format!("# {HEAD}\n{}", include_str!("python/native.pyi"));
+    let mut out = format!("# {HEAD}\n{}", include_str!("../../../python/templates/native.pyi"));
     for operation in API.operations {
         let _ = write!(out, "    @staticmethod\n    def {}(", operation.name);
         let arg = |arg: &Arg| match arg.kind {

@@ -1,7 +1,7 @@
 //! Generates `pinfold.hpp`, the header-only C++ wrapper.
 //!
 //! The enumerations, records, options and methods come from the API table. The support code that
-//! all operations share is in the `.hpp` templates in the `wrapper` directory.
+//! all operations share is in the `.hpp` templates in `bindings/cpp`.
 
 mod calls;
 mod options;
@@ -14,10 +14,10 @@ use pinfold_glue::api::{API, Default, Enum};
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-const BASE: &str = include_str!("wrapper/base.hpp");
-const APP: &str = include_str!("wrapper/app.hpp");
-const CALLS: &str = include_str!("wrapper/calls.hpp");
-const CLIENT: &str = include_str!("wrapper/client.hpp");
+const BASE: &str = include_str!("../../../../bindings/cpp/base.hpp");
+const APP: &str = include_str!("../../../../bindings/cpp/app.hpp");
+const CALLS: &str = include_str!("../../../../bindings/cpp/calls.hpp");
+const CLIENT: &str = include_str!("../../../../bindings/cpp/client.hpp");
 
 /// The maximum line width, in columns.
 const WIDTH: usize = 100;

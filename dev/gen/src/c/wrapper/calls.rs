@@ -207,7 +207,7 @@ pub(super) fn source() -> String {
         }
         close_handle_class(&mut out, handle);
     }
-    out.push_str(include_str!("leader.hpp"));
+    out.push_str(include_str!("../../../../../bindings/cpp/leader.hpp"));
     for (prefix, _) in PATH_RECIPES {
         let own: Vec<&Operation> =
             all_operations().filter(|operation| path_prefix(operation) == Some(*prefix)).collect();
