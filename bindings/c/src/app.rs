@@ -1,12 +1,14 @@
 //! Functions that create an App, define its tasks, run its worker and submit its jobs.
 
-use crate::argconv::{CAppOptions, CAppOptionsOut, CSubmitOptions, CText, CTexts, UserData, texts};
+use crate::argconv::{
+    CAppOptions, CAppOptionsOut, CSubmitOptions, CText, CTexts, UserData, clear, texts,
+};
 use crate::attempt::{self, Handler};
 use crate::callbacks::StateListener;
-use crate::dispatch::{flush_batches, timeout};
+use crate::dispatch::{block_on, flush_batches, timeout};
 use crate::failure::{Failure, INVALID_STATE, WOULD_DEADLOCK, guard};
 use crate::generated::options::pinfold_client_options_t;
-use crate::job::Job;
+use crate::job_handle::Job;
 use crate::json::{Json, kind};
 use crate::kinds::{
     CALLBACKS_THREAD, pinfold_app_t, pinfold_handler_fn, pinfold_job_t, pinfold_json_t,
@@ -55,24 +57,6 @@ struct WorkerState {
 impl HandleType for App {
     type Opaque = pinfold_app_t;
     const NAME: &'static str = "app";
-}
-
-/// Runs `work` on the library's runtime, and blocks until it has finished or `timeout` has elapsed.
-pub(crate) fn block_on<T: Send + 'static>(
-    timeout: Option<Duration>,
-    work: impl Future<Output = Result<T, glue::Error>> + Send + 'static,
-) -> Result<T, Failure> {
-    flush_batches();
-    Ok(glue::block_on(timeout, work)?)
-}
-
-/// Stores NULL in an output parameter, and returns it. Fails if the parameter is NULL.
-pub(crate) fn clear<'a, T>(
-    target: Option<&'a mut MaybeUninit<*mut T>>,
-    name: &str,
-) -> Result<&'a mut *mut T, Failure> {
-    let target = target.ok_or_else(|| Failure::argument(format!("{name} is NULL")))?;
-    Ok(target.write(std::ptr::null_mut()))
 }
 
 fn client_options(mut raw: pinfold_client_options_t) -> Result<Options, Failure> {

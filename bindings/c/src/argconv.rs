@@ -17,11 +17,21 @@ use crate::kinds::{
 use bytes::Bytes;
 use pinfold_glue::{Acl, Argument};
 use std::ffi::{CStr, c_char, c_void};
+use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The largest length or count that the protocol can express. A larger one is usually a negative
 /// number that was converted to an unsigned type.
 const MAX_LENGTH: usize = i32::MAX as usize;
+
+/// Stores NULL in an output parameter, and returns it. Fails if the parameter is NULL.
+pub(crate) fn clear<'a, T>(
+    target: Option<&'a mut MaybeUninit<*mut T>>,
+    name: &str,
+) -> Result<&'a mut *mut T, Failure> {
+    let target = target.ok_or_else(|| Failure::argument(format!("{name} is NULL")))?;
+    Ok(target.write(std::ptr::null_mut()))
+}
 
 /// The number of bytes above which a buffer is rejected without being read.
 #[derive(Clone, Copy)]

@@ -570,6 +570,15 @@ pub(crate) fn submit<T: Into<Op>>(
     })
 }
 
+/// Runs `work` on the library's runtime, and blocks until it has finished or `timeout` has elapsed.
+pub(crate) fn block_on<T: Send + 'static>(
+    timeout: Option<Duration>,
+    work: impl Future<Output = Result<T, glue::app::Error>> + Send + 'static,
+) -> Result<T, Failure> {
+    flush_batches();
+    Ok(glue::app::block_on(timeout, work)?)
+}
+
 /// Converts a `timeout_ms` argument, in which a negative value means no limit.
 pub(crate) fn timeout(timeout_ms: i64) -> Option<Duration> {
     u64::try_from(timeout_ms).ok().map(Duration::from_millis)

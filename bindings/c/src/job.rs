@@ -1,35 +1,18 @@
 //! Functions that wait for, describe and cancel a job of an App.
 
-use crate::app::{block_on, clear};
+use crate::argconv::clear;
 use crate::attempt;
-use crate::dispatch::timeout;
-use crate::failure::{Failure, c_string, guard, guard_or};
+use crate::dispatch::{block_on, timeout};
+use crate::failure::{Failure, guard, guard_or};
+use crate::job_handle::Job;
 use crate::json::Json;
 use crate::kinds::{pinfold_job_t, pinfold_json_t, pinfold_status_t};
-use crate::registry::{self, HandleType};
+use crate::registry;
 use pinfold_glue::app as glue;
 use serde_json::{Value, json};
-use std::ffi::{CString, c_char};
+use std::ffi::c_char;
 use std::mem::MaybeUninit;
-use std::sync::Arc;
 use std::time::Duration;
-
-/// The state behind a `pinfold_job_t` handle.
-pub(crate) struct Job {
-    pub(crate) job: glue::Job<Value>,
-    id: CString,
-}
-
-impl HandleType for Job {
-    type Opaque = pinfold_job_t;
-    const NAME: &'static str = "job";
-}
-
-impl Job {
-    pub(crate) fn new_handle(job: glue::Job<Value>) -> *mut pinfold_job_t {
-        registry::insert(Arc::new(Job { id: c_string(job.id().as_str()), job }))
-    }
-}
 
 fn find(job: *const pinfold_job_t) -> Result<glue::Job<Value>, Failure> {
     Ok(registry::get::<Job>(job)?.job.clone())

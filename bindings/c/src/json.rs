@@ -5,7 +5,7 @@
 
 use crate::argconv::{CBytes, CText, SizeLimit};
 use crate::failure::{Failure, catch_panic, guard, guard_or};
-use crate::job::Job;
+use crate::job_handle::Job;
 use crate::kinds::{pinfold_job_t, pinfold_json_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
 use pinfold_glue::app::{self, Binary, Output};

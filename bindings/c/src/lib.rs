@@ -32,6 +32,7 @@ mod exceptions;
 pub mod failure;
 pub mod generated;
 pub mod job;
+mod job_handle;
 pub mod json;
 pub mod kinds;
 mod latch;

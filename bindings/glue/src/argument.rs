@@ -1,7 +1,10 @@
 //! Arguments of recipe operations and client options, and their validation against the API table.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use pinfold_client::{Acl, MultiOp};
+use pinfold_recipes::TaskId;
 use pinfold_recipes::internal::Template;
 use serde_json::{Value as Json, json};
 
@@ -428,6 +431,18 @@ impl RecipeCall {
             _ => Vec::new(),
         }
     }
+}
+
+/// Parses an argument that holds the ID of a task.
+pub(crate) fn task_id(task: &str) -> Result<TaskId, Error> {
+    TaskId::parse(task).ok_or_else(|| {
+        Error::invalid_argument(format!("invalid task ID {task:?}: it must start with \"t-\""))
+    })
+}
+
+/// Converts a retention period in milliseconds to a `Duration`. 0 means forever and returns `None`.
+pub(crate) fn retention_period(milliseconds: u64) -> Option<Duration> {
+    (milliseconds > 0).then(|| Duration::from_millis(milliseconds))
 }
 
 #[cfg(test)]

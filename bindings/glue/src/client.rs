@@ -1,6 +1,7 @@
 //! The client that the bindings wrap, which ties together a session, its recipes and its inbox.
 
 mod election;
+mod host_monitor;
 mod tasks;
 
 use std::collections::VecDeque;
@@ -18,11 +19,11 @@ use tokio::sync::watch;
 use crate::error::code;
 use crate::fork::Owner;
 use crate::inbox::{Inbox, SessionSink};
-use crate::liveness::monitor_host;
 use crate::recipe::Recipes;
 use crate::slot::Slot;
 use crate::waker::{WakeFd, Waker};
 use crate::{Error, Item, Op, Options, RecipeEventKind, Value, runtime};
+use host_monitor::monitor_host;
 
 /// How long a closing client waits for the application to learn that its holds have ended. A
 /// blocked callback must not keep a lock from other clients.

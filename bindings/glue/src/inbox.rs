@@ -18,7 +18,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::sync::Notify;
 
 use crate::liveness::Liveness;
-use crate::slot::Slot;
+use crate::slot::{Slot, deadline_after};
 use crate::waker::{WakeFd, Waker};
 use crate::{Error, Item, RecipeEvent, RecipeEventKind, Value, runtime};
 
@@ -107,11 +107,6 @@ fn promote(items: &mut [Item], recipes: &FxHashSet<u64>) -> usize {
     let is_urgent = |item: &Item| recipe_of(item).is_some_and(|recipe| recipes.contains(&recipe));
     items.sort_by_key(|item| !is_urgent(item));
     items.partition_point(is_urgent)
-}
-
-/// Returns the instant at which `timeout` elapses, or `None` if that would overflow `Instant`.
-pub(crate) fn deadline_after(timeout: Duration) -> Option<Instant> {
-    Instant::now().checked_add(timeout)
 }
 
 impl Inbox {

@@ -1,17 +1,7 @@
-//! Detects a host application that has stopped responding.
-//!
-//! If the application's event loop or interpreter hangs, the I/O thread still keeps the session
-//! alive. Without this check, the application would hold its locks forever. It would also be unable
-//! to receive a notification that it has lost a lock.
+//! Records when the host application last showed that it is responsive.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-
-use pinfold_client as core;
-use tokio::sync::watch;
-
-use crate::inbox::Inbox;
 
 /// Tracks when the host application last drained the inbox or flushed its requests.
 #[derive(Debug)]
@@ -40,43 +30,9 @@ impl Liveness {
         u64::try_from(self.created_at.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    fn silence(&self) -> Duration {
+    /// Returns the time since the last activity, or zero before the first one.
+    pub(crate) fn silence(&self) -> Duration {
         let last_active = self.last_active_ms.load(Ordering::Relaxed);
         Duration::from_millis(self.now_ms().saturating_sub(last_active))
-    }
-}
-
-/// Periodically checks that the host application responds. If the host does not respond within
-/// `limit`, this task abandons the session.
-///
-/// The client can start a new session once the host responds again. This task ends when the client
-/// closes.
-pub(crate) async fn monitor_host(
-    session: core::Client,
-    inbox: Arc<Inbox>,
-    limit: Duration,
-    mut closing: watch::Receiver<bool>,
-) {
-    let monitor = async {
-        let mut is_unresponsive = false;
-        loop {
-            inbox.probe_host();
-            tokio::time::sleep(limit / 4).await;
-            let silence = inbox.liveness().silence();
-            if silence >= limit && !is_unresponsive {
-                tracing::error!(
-                    "the application has been unresponsive for {silence:?}; closing its session"
-                );
-                session.suspend();
-                is_unresponsive = true;
-            } else if silence < limit && is_unresponsive {
-                session.resume();
-                is_unresponsive = false;
-            }
-        }
-    };
-    tokio::select! {
-        () = monitor => {}
-        _ = closing.wait_for(|closing| *closing) => {}
     }
 }

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use pinfold_system::internal::{ignore_poison, lock};
 
-use crate::inbox::deadline_after;
 use crate::{Error, Value};
 
 pub(crate) struct Slot<T = Value> {
@@ -89,4 +88,9 @@ impl<T> Slot<T> {
             state = ignore_poison(woken).0;
         }
     }
+}
+
+/// Returns the instant at which `timeout` elapses, or `None` if that would overflow `Instant`.
+pub(crate) fn deadline_after(timeout: Duration) -> Option<Instant> {
+    Instant::now().checked_add(timeout)
 }

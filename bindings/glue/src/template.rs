@@ -5,7 +5,7 @@ use pinfold_recipes::internal::{Calls, Retention};
 pub use pinfold_recipes::internal::{Dialect, SubmitOnce, Template, Templates};
 use pinfold_recipes::{JobBatch, TaskOptions};
 
-use crate::recipe::task_queue::task_id;
+use crate::argument::task_id;
 use crate::{Error, Op, RecipeCall};
 
 /// The name of the operation that submits calls.

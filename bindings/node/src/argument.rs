@@ -2,9 +2,13 @@
 //! types.
 
 use bytes::Bytes;
-use napi::bindgen_prelude::BufferSlice;
+use napi::ValueType;
+use napi::bindgen_prelude::{BigInt, BufferSlice, ClassInstance, FromNapiValue, Unknown};
+use pinfold_glue::api::{API, Arg, Kind};
 use pinfold_glue::enumeration::create_mode;
-use pinfold_glue::{Acl, Error, Id, MultiOp, ReadOp};
+use pinfold_glue::{Acl, Argument, Error, Id, MultiOp, ReadOp};
+
+use crate::template::NativeTemplate;
 
 /// An ACL entry, passed as `[perms, scheme, id]`.
 pub(crate) type AclEntry = (i32, String, String);
@@ -43,4 +47,65 @@ pub(crate) fn multi(entry: MultiEntry<'_>) -> Result<MultiOp, Error> {
             return Err(Error::invalid_argument(message));
         }
     })
+}
+
+/// Converts a JavaScript value to the argument type that the API table specifies.
+///
+/// The return type has two nested `Result`s. The outer one is an error if the value has the wrong
+/// JavaScript type. The inner one is an error if the type is correct but the value is invalid.
+pub(crate) fn convert_argument(
+    arg: &Arg,
+    value: Unknown<'_>,
+) -> napi::Result<Result<Argument, Error>> {
+    if matches!(value.get_type()?, ValueType::Undefined | ValueType::Null) {
+        return Ok(Ok(Argument::Absent));
+    }
+    if value.get_type()? == ValueType::BigInt {
+        // The TypeScript layer has already checked that the value fits in an `i64`.
+        return Ok(Ok(Argument::Number(BigInt::from_unknown(value)?.get_i64().0)));
+    }
+    if let Some(enumeration) = arg.kind.enumeration() {
+        let name = String::from_unknown(value)?;
+        return Ok(Argument::variant(enumeration, &name));
+    }
+    Ok(Ok(match arg.kind {
+        Kind::Path | Kind::Text => Argument::Text(String::from_unknown(value)?),
+        Kind::Bytes => Argument::Bytes(bytes(BufferSlice::from_unknown(value)?)),
+        Kind::Bool => Argument::Bool(bool::from_unknown(value)?),
+        Kind::F64 => Argument::Real(f64::from_unknown(value)?),
+        Kind::TextList => Argument::Texts(Vec::from_unknown(value)?),
+        Kind::Properties => Argument::Properties(Vec::from_unknown(value)?),
+        Kind::BytesList => {
+            let list = Vec::<BufferSlice<'_>>::from_unknown(value)?;
+            Argument::Payloads(list.into_iter().map(bytes).collect())
+        }
+        Kind::AclList => Argument::Acl(acl(Vec::from_unknown(value)?)),
+        Kind::AuthList => {
+            let pairs = Vec::<(String, BufferSlice<'_>)>::from_unknown(value)?.into_iter();
+            Argument::Credentials(pairs.map(|(scheme, secret)| (scheme, bytes(secret))).collect())
+        }
+        Kind::MultiOps => {
+            let entries = Vec::<MultiEntry<'_>>::from_unknown(value)?;
+            let ops: Result<_, _> = entries.into_iter().map(multi).collect();
+            return Ok(ops.map(Argument::MultiOps));
+        }
+        Kind::Template => {
+            let template = ClassInstance::<NativeTemplate>::from_unknown(value)?;
+            Argument::Template(template.inner.resolve())
+        }
+        _ => Argument::Number(i64::from_unknown(value)?),
+    }))
+}
+
+/// Converts the arguments of the operation `name`. The results nest as in [`convert_argument`].
+pub(crate) fn convert_arguments(
+    name: &str,
+    values: Vec<Unknown<'_>>,
+) -> napi::Result<Result<Vec<Argument>, Error>> {
+    let args = API.recipe(name).map(|(_, operation)| operation.args).unwrap_or_default();
+    let mut list = Vec::with_capacity(values.len());
+    for (value, arg) in values.into_iter().zip(args) {
+        list.push(convert_argument(arg, value)?);
+    }
+    Ok(list.into_iter().collect())
 }

@@ -4,8 +4,8 @@ use napi::bindgen_prelude::{Buffer, Either, Unknown};
 use napi_derive::napi;
 use pinfold_glue::{Error, MemoryQueue, Op, Value};
 
+use crate::argument::convert_arguments;
 use crate::error::{ErrorFields, catch_panic, to_fields};
-use crate::recipe::convert_arguments;
 use crate::value;
 use crate::writer::Writer;
 

@@ -6,8 +6,8 @@ use napi_derive::napi;
 use pinfold_glue::api::API;
 use pinfold_glue::{Error, Options};
 
+use crate::argument::convert_argument;
 use crate::error::{ErrorFields, catch_panic, to_fields};
-use crate::recipe::convert_argument;
 
 /// Converts the options that are not `undefined`. The results nest as in [`convert_argument`].
 pub(crate) fn convert(values: Vec<Unknown<'_>>) -> napi::Result<Result<Options, Error>> {

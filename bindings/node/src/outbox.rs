@@ -6,8 +6,8 @@ use pinfold_glue::outbox::{self, OutboxStats, OutboxTable, Query, Statement};
 use pinfold_glue::template::SUBMIT;
 use pinfold_glue::{Error, Op};
 
+use crate::argument::convert_arguments;
 use crate::error::{ErrorFields, catch_panic, to_fields};
-use crate::recipe::convert_arguments;
 
 /// The text of a statement and its parameters.
 #[napi(object)]

@@ -1,15 +1,12 @@
 //! The recipe methods of the native client. Recipe handles are plain JavaScript numbers.
 
-use napi::ValueType;
-use napi::bindgen_prelude::{BigInt, BufferSlice, ClassInstance, FromNapiValue, Unknown};
+use napi::bindgen_prelude::{BigInt, BufferSlice, Unknown};
 use napi_derive::napi;
-use pinfold_glue::api::{API, Arg, Kind};
-use pinfold_glue::{Argument, Op};
+use pinfold_glue::Op;
 
-use crate::argument::{self, MultiEntry, bytes};
+use crate::argument::{bytes, convert_arguments};
 use crate::client::NativeClient;
 use crate::error::Submitted;
-use crate::template::NativeTemplate;
 
 #[napi]
 impl NativeClient {
@@ -65,65 +62,4 @@ impl NativeClient {
     pub fn mute_task_events(&self, master: f64, is_muted: bool) {
         self.inner().mute_task_events(master as u64, is_muted);
     }
-}
-
-/// Converts a JavaScript value to the argument type that the API table specifies.
-///
-/// The return type has two nested `Result`s. The outer one is an error if the value has the wrong
-/// JavaScript type. The inner one is an error if the type is correct but the value is invalid.
-pub(crate) fn convert_argument(
-    arg: &Arg,
-    value: Unknown<'_>,
-) -> napi::Result<Result<Argument, pinfold_glue::Error>> {
-    if matches!(value.get_type()?, ValueType::Undefined | ValueType::Null) {
-        return Ok(Ok(Argument::Absent));
-    }
-    if value.get_type()? == ValueType::BigInt {
-        // The TypeScript layer has already checked that the value fits in an `i64`.
-        return Ok(Ok(Argument::Number(BigInt::from_unknown(value)?.get_i64().0)));
-    }
-    if let Some(enumeration) = arg.kind.enumeration() {
-        let name = String::from_unknown(value)?;
-        return Ok(Argument::variant(enumeration, &name));
-    }
-    Ok(Ok(match arg.kind {
-        Kind::Path | Kind::Text => Argument::Text(String::from_unknown(value)?),
-        Kind::Bytes => Argument::Bytes(bytes(BufferSlice::from_unknown(value)?)),
-        Kind::Bool => Argument::Bool(bool::from_unknown(value)?),
-        Kind::F64 => Argument::Real(f64::from_unknown(value)?),
-        Kind::TextList => Argument::Texts(Vec::from_unknown(value)?),
-        Kind::Properties => Argument::Properties(Vec::from_unknown(value)?),
-        Kind::BytesList => {
-            let list = Vec::<BufferSlice<'_>>::from_unknown(value)?;
-            Argument::Payloads(list.into_iter().map(bytes).collect())
-        }
-        Kind::AclList => Argument::Acl(argument::acl(Vec::from_unknown(value)?)),
-        Kind::AuthList => {
-            let pairs = Vec::<(String, BufferSlice<'_>)>::from_unknown(value)?.into_iter();
-            Argument::Credentials(pairs.map(|(scheme, secret)| (scheme, bytes(secret))).collect())
-        }
-        Kind::MultiOps => {
-            let entries = Vec::<MultiEntry<'_>>::from_unknown(value)?;
-            let ops: Result<_, _> = entries.into_iter().map(argument::multi).collect();
-            return Ok(ops.map(Argument::MultiOps));
-        }
-        Kind::Template => {
-            let template = ClassInstance::<NativeTemplate>::from_unknown(value)?;
-            Argument::Template(template.inner.resolve())
-        }
-        _ => Argument::Number(i64::from_unknown(value)?),
-    }))
-}
-
-/// Converts the arguments of the operation `name`. The results nest as in [`convert_argument`].
-pub(crate) fn convert_arguments(
-    name: &str,
-    values: Vec<Unknown<'_>>,
-) -> napi::Result<Result<Vec<Argument>, pinfold_glue::Error>> {
-    let args = API.recipe(name).map(|(_, operation)| operation.args).unwrap_or_default();
-    let mut list = Vec::with_capacity(values.len());
-    for (value, arg) in values.into_iter().zip(args) {
-        list.push(convert_argument(arg, value)?);
-    }
-    Ok(list.into_iter().collect())
 }

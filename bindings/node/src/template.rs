@@ -8,8 +8,8 @@ use pinfold_glue::Op;
 use pinfold_glue::app::Error;
 use pinfold_glue::template::{self, Dialect, SUBMIT, SubmitOnce, Template, Templates};
 
+use crate::argument::convert_arguments;
 use crate::error::{ErrorFields, catch_panic, to_fields};
-use crate::recipe::convert_arguments;
 
 /// The defaults, the defined tasks and the declared schedules of one App.
 #[napi]

@@ -1,7 +1,6 @@
 //! Operations on the master of a master-worker application.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use pinfold_client as core;
 use pinfold_recipes::{
@@ -11,9 +10,8 @@ use pinfold_recipes::{
 use serde_json::json;
 
 use super::running::Recipe;
-use super::task_queue::task_id;
 use super::{Recipes, not_implemented};
-use crate::argument::RecipeCall;
+use crate::argument::{RecipeCall, retention_period, task_id};
 use crate::{Error, RecipeEvent, RecipeEventKind as Kind, Value};
 
 impl Recipe for Master {
@@ -80,11 +78,6 @@ impl Recipes {
             master.try_inspect(|master| master.mute_task_events(is_muted));
         }
     }
-}
-
-/// Converts a retention period in milliseconds to a `Duration`. 0 means forever and returns `None`.
-pub(super) fn retention_period(milliseconds: u64) -> Option<Duration> {
-    (milliseconds > 0).then(|| Duration::from_millis(milliseconds))
 }
 
 fn event(event: MasterEvent) -> RecipeEvent {

@@ -17,10 +17,9 @@ use serde::Deserialize;
 use serde::de::value::MapDeserializer;
 use serde_json::Value as Json;
 
-use super::master::retention_period;
 use super::{Recipes, not_implemented};
 use crate::api::{API, Kind};
-use crate::argument::RecipeCall;
+use crate::argument::{RecipeCall, retention_period, task_id};
 use crate::error::code;
 use crate::template::job_batch;
 use crate::value::{Field, Record};
@@ -301,12 +300,6 @@ pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
     let deserializer = MapDeserializer::<_, serde_json::Error>::new(values.into_iter());
     TaskOptions::deserialize(deserializer)
         .map_err(|error| Error::invalid_argument(format!("invalid task option: {error}")))
-}
-
-pub(crate) fn task_id(task: &str) -> Result<TaskId, Error> {
-    TaskId::parse(task).ok_or_else(|| {
-        Error::invalid_argument(format!("invalid task ID {task:?}: it must start with \"t-\""))
-    })
 }
 
 pub(super) fn task_ids(tasks: &[TaskId]) -> Value {

@@ -11,10 +11,8 @@ use tokio::time::timeout;
 
 use super::claim::failure;
 use super::hosted_worker::{HostedWorker, WorkerKind};
-use super::master::retention_period;
-use super::task_queue::task_id;
 use super::{Recipes, not_implemented};
-use crate::argument::RecipeCall;
+use crate::argument::{RecipeCall, retention_period, task_id};
 use crate::{Error, Value};
 
 impl Recipes {

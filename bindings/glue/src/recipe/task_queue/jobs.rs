@@ -7,8 +7,7 @@ use pinfold_recipes::{TaskProgress, TaskQueue};
 use serde::Serialize;
 use serde_json::json;
 
-use super::task_id;
-use crate::argument::RecipeCall;
+use crate::argument::{RecipeCall, task_id};
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 
