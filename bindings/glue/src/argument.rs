@@ -328,45 +328,64 @@ impl RecipeCall {
         self.operation
     }
 
-    /// Moves the argument called `name` out of the call.
-    ///
-    /// The call was validated when it was created, so it has every argument of its operation. If
-    /// `name` is not found, the recipe's module has a bug.
+    /// Moves the argument called `name` out of the call. Returns [`Argument::Absent`] if the
+    /// operation has no such argument, or if it has already been taken.
     fn take(&mut self, name: &str) -> Argument {
         let index = self.operation.args.iter().position(|arg| arg.name == name);
-        debug_assert!(index.is_some(), "{} has no argument {name}", self.operation.name);
         index
             .and_then(|index| self.arguments.get_mut(index))
             .map_or(Argument::Absent, |argument| std::mem::replace(argument, Argument::Absent))
     }
 
-    pub(crate) fn text(&mut self, name: &str) -> String {
+    /// Returns the error for a read that does not match the API table.
+    ///
+    /// The caller's arguments were validated when the call was created, and omitted ones were given
+    /// their defaults. The recipe's module has therefore used the wrong name or type, or has read
+    /// the argument twice.
+    fn wrong_type(&self, name: &str, expected: &str) -> Error {
+        let operation = self.operation.name;
+        Error::invalid_argument(format!("{operation}: {name} is missing or is not {expected}"))
+    }
+
+    pub(crate) fn text(&mut self, name: &str) -> Result<String, Error> {
         match self.take(name) {
-            Argument::Text(text) => text,
-            _ => String::new(),
+            Argument::Text(text) => Ok(text),
+            _ => Err(self.wrong_type(name, "a string")),
         }
     }
 
-    pub(crate) fn bytes(&mut self, name: &str) -> Bytes {
+    pub(crate) fn bytes(&mut self, name: &str) -> Result<Bytes, Error> {
         match self.take(name) {
-            Argument::Bytes(bytes) => bytes,
-            _ => Bytes::new(),
+            Argument::Bytes(bytes) => Ok(bytes),
+            _ => Err(self.wrong_type(name, "a byte string")),
         }
     }
 
-    pub(crate) fn number(&mut self, name: &str) -> i64 {
-        self.take(name).number().unwrap_or_default()
+    pub(crate) fn number(&mut self, name: &str) -> Result<i64, Error> {
+        match self.take(name) {
+            Argument::Number(number) => Ok(number),
+            _ => Err(self.wrong_type(name, "an integer")),
+        }
     }
 
     /// Returns `true` if the argument called `name` is `number`, without taking it.
     pub(crate) fn is_number(&self, name: &str, number: i64) -> bool {
-        let mut all = self.operation.args.iter().zip(&self.arguments);
-        all.any(|(arg, value)| arg.name == name && value.number() == Some(number))
+        self.peek(name).and_then(Argument::number) == Some(number)
     }
 
-    /// Takes a `u32` argument. Its range was already validated against the API table.
-    pub(crate) fn u32(&mut self, name: &str) -> u32 {
-        u32::try_from(self.number(name)).unwrap_or_default()
+    /// Returns `true` if the argument called `name` is the empty string, without taking it.
+    pub(crate) fn is_empty_text(&self, name: &str) -> bool {
+        matches!(self.peek(name), Some(Argument::Text(text)) if text.is_empty())
+    }
+
+    fn peek(&self, name: &str) -> Option<&Argument> {
+        let index = self.operation.args.iter().position(|arg| arg.name == name)?;
+        self.arguments.get(index)
+    }
+
+    pub(crate) fn u32(&mut self, name: &str) -> Result<u32, Error> {
+        u32::try_from(self.number(name)?)
+            .map_err(|_| self.wrong_type(name, "an unsigned 32-bit integer"))
     }
 
     /// Takes a duration in milliseconds, and fails if it is negative.
@@ -376,59 +395,62 @@ impl RecipeCall {
 
     /// Takes an integer, and fails if it is negative.
     pub(crate) fn non_negative(&mut self, name: &str) -> Result<u64, Error> {
-        let number = self.number(name);
+        let number = self.number(name)?;
         u64::try_from(number).map_err(|_| {
             Error::invalid_argument(format!("{name} is {number}, but must not be negative"))
         })
     }
 
-    pub(crate) fn float(&mut self, name: &str) -> f64 {
+    pub(crate) fn float(&mut self, name: &str) -> Result<f64, Error> {
         match self.take(name) {
-            Argument::Real(number) => number,
-            _ => 0.0,
+            Argument::Real(number) => Ok(number),
+            _ => Err(self.wrong_type(name, "a floating-point number")),
         }
     }
 
-    pub(crate) fn boolean(&mut self, name: &str) -> bool {
-        matches!(self.take(name), Argument::Bool(true))
-    }
-
-    pub(crate) fn payloads(&mut self, name: &str) -> Vec<Bytes> {
+    pub(crate) fn boolean(&mut self, name: &str) -> Result<bool, Error> {
         match self.take(name) {
-            Argument::Payloads(payloads) => payloads,
-            _ => Vec::new(),
+            Argument::Bool(flag) => Ok(flag),
+            _ => Err(self.wrong_type(name, "a boolean")),
         }
     }
 
-    pub(crate) fn handle(&mut self) -> u64 {
-        u64::try_from(self.number("recipe")).unwrap_or_default()
-    }
-
-    pub(crate) fn strings(&mut self, name: &str) -> Vec<String> {
+    pub(crate) fn payloads(&mut self, name: &str) -> Result<Vec<Bytes>, Error> {
         match self.take(name) {
-            Argument::Texts(strings) => strings,
-            _ => Vec::new(),
+            Argument::Payloads(payloads) => Ok(payloads),
+            _ => Err(self.wrong_type(name, "a list of byte strings")),
         }
     }
 
-    pub(crate) fn properties(&mut self, name: &str) -> Vec<(String, String)> {
+    pub(crate) fn handle(&mut self) -> Result<u64, Error> {
+        self.non_negative("recipe")
+    }
+
+    pub(crate) fn strings(&mut self, name: &str) -> Result<Vec<String>, Error> {
         match self.take(name) {
-            Argument::Properties(pairs) => pairs,
-            _ => Vec::new(),
+            Argument::Texts(strings) => Ok(strings),
+            _ => Err(self.wrong_type(name, "a list of strings")),
+        }
+    }
+
+    pub(crate) fn properties(&mut self, name: &str) -> Result<Vec<(String, String)>, Error> {
+        match self.take(name) {
+            Argument::Properties(pairs) => Ok(pairs),
+            _ => Err(self.wrong_type(name, "a map of strings")),
         }
     }
 
     pub(crate) fn template(&mut self) -> Result<Template, Error> {
         match self.take("template") {
             Argument::Template(template) => Ok(template),
-            _ => Err(Error::invalid_argument("template is missing")),
+            _ => Err(self.wrong_type("template", "a template")),
         }
     }
 
-    pub(crate) fn multi_ops(&mut self, name: &str) -> Vec<MultiOp> {
+    pub(crate) fn multi_ops(&mut self, name: &str) -> Result<Vec<MultiOp>, Error> {
         match self.take(name) {
-            Argument::MultiOps(ops) => ops,
-            _ => Vec::new(),
+            Argument::MultiOps(ops) => Ok(ops),
+            _ => Err(self.wrong_type(name, "a list of operations")),
         }
     }
 }
@@ -456,8 +478,29 @@ mod tests {
     #[test]
     fn omitted_arguments_take_their_defaults() {
         let mut call = RecipeCall::new("master_start", vec![text("/r"), text("m")]).unwrap();
-        assert_eq!(call.u32("max_attempts"), 3);
-        assert_eq!(call.text("root"), "/r");
+        assert_eq!(call.u32("max_attempts").unwrap(), 3);
+        assert_eq!(call.text("root").unwrap(), "/r");
+    }
+
+    #[test]
+    fn a_read_that_does_not_match_the_api_table_fails() {
+        let call = || RecipeCall::new("master_start", vec![text("/r"), text("m")]).unwrap();
+        let message = "master_start: max_attempts is missing or is not a string";
+        assert_eq!(call().text("max_attempts"), Err(Error::invalid_argument(message)));
+        assert!(call().bytes("id").is_err());
+        assert!(call().number("id").is_err());
+        assert!(call().u32("id").is_err());
+        assert!(call().float("id").is_err());
+        assert!(call().boolean("id").is_err());
+        assert!(call().payloads("id").is_err());
+        assert!(call().strings("id").is_err());
+        assert!(call().properties("id").is_err());
+        assert!(call().multi_ops("id").is_err());
+        assert!(call().handle().is_err(), "the operation has no handle");
+
+        let mut call = call();
+        assert_eq!(call.text("id").unwrap(), "m");
+        assert!(call.text("id").is_err(), "the argument has been taken");
     }
 
     #[test]

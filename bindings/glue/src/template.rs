@@ -65,13 +65,13 @@ fn submission(op: Op) -> Result<RecipeCall, Error> {
 
 fn calls(call: &mut RecipeCall) -> Result<(Template, Calls), Error> {
     let calls = Calls {
-        payloads: call.payloads("payloads"),
-        keys: call.strings("keys"),
-        inputs: call.strings("inputs"),
-        metadata: call.strings("metadata"),
-        receipts: call.strings("receipts"),
-        is_many: call.boolean("is_many"),
-        id: call.text("id"),
+        payloads: call.payloads("payloads")?,
+        keys: call.strings("keys")?,
+        inputs: call.strings("inputs")?,
+        metadata: call.strings("metadata")?,
+        receipts: call.strings("receipts")?,
+        is_many: call.boolean("is_many")?,
+        id: call.text("id")?,
     };
     Ok((call.template()?, calls))
 }

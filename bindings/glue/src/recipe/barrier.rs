@@ -35,50 +35,51 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         match call.operation().name {
-            "barrier_set" => self.barrier(&mut call).set().await?,
-            "barrier_remove" => self.barrier(&mut call).remove().await?,
+            "barrier_set" => self.barrier(&mut call)?.set().await?,
+            "barrier_remove" => self.barrier(&mut call)?.remove().await?,
             "barrier_is_set" => {
-                return Ok(Value::Bool(self.barrier(&mut call).is_set().await?));
+                return Ok(Value::Bool(self.barrier(&mut call)?.is_set().await?));
             }
-            "barrier_wait" => self.barrier(&mut call).wait().await?,
+            "barrier_wait" => self.barrier(&mut call)?.wait().await?,
             "double_barrier_enter" => {
-                let members = call.u32("members");
-                let path = call.text("path");
+                let members = call.u32("members")?;
+                let path = call.text("path")?;
                 let barrier = DoubleBarrier::new(self.session.clone(), &path, members);
                 let round = barrier.enter().await?;
                 self.register(ticket, round);
                 return Ok(Value::Recipe(ticket));
             }
-            "double_barrier_leave" => return self.release::<Round>(ticket, call.handle()).await,
+            "double_barrier_leave" => return self.release::<Round>(ticket, call.handle()?).await,
             _ => return Err(not_implemented(&call)),
         }
         Ok(Value::Done)
     }
 
     pub(super) async fn run_counter(&self, mut call: RecipeCall) -> Result<Value, Error> {
-        let counter = self.counter(&mut call);
+        let counter = self.counter(&mut call)?;
         match call.operation().name {
             "counter_get" => Ok(Value::Number(counter.get().await?)),
-            "counter_add" => Ok(Value::Number(counter.add(call.number("addend")).await?)),
+            "counter_add" => Ok(Value::Number(counter.add(call.number("addend")?).await?)),
             "counter_set" => {
-                counter.set(call.number("number")).await?;
+                counter.set(call.number("number")?).await?;
                 Ok(Value::Done)
             }
             "counter_compare_and_set" => {
-                let expected = call.number("expected");
-                let number = call.number("number");
+                let expected = call.number("expected")?;
+                let number = call.number("number")?;
                 Ok(Value::Bool(counter.compare_and_set(expected, number).await?))
             }
             _ => Err(not_implemented(&call)),
         }
     }
 
-    fn barrier(&self, call: &mut RecipeCall) -> Barrier {
-        Barrier::new(self.session.clone(), &call.text("path"))
+    fn barrier(&self, call: &mut RecipeCall) -> Result<Barrier, Error> {
+        Ok(Barrier::new(self.session.clone(), &call.text("path")?))
     }
 
-    fn counter(&self, call: &mut RecipeCall) -> Arc<Counter> {
-        self.counters
-            .get_or_create(call.text("path"), |path| Counter::new(self.session.clone(), path))
+    fn counter(&self, call: &mut RecipeCall) -> Result<Arc<Counter>, Error> {
+        Ok(self
+            .counters
+            .get_or_create(call.text("path")?, |path| Counter::new(self.session.clone(), path)))
     }
 }

@@ -62,9 +62,9 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match call.operation().name {
             "task_queue_claim" => {
-                let worker = call.text("worker");
-                let abilities = call.strings("abilities");
-                let queue = self.task_queue(&mut call);
+                let worker = call.text("worker")?;
+                let abilities = call.strings("abilities")?;
+                let queue = self.task_queue(&mut call)?;
                 let claim = self.claim_for_caller(ticket, &queue, &worker, &abilities).await?;
                 let record = Record::new([
                     ("recipe", Field::Handle(ticket)),
@@ -78,17 +78,17 @@ impl Recipes {
                 Ok(Value::Record(record.into_dequeued()))
             }
             "claim_complete" => {
-                let result = call.bytes("result");
-                self.settle(call.handle(), async |claim| claim.complete(result).await).await
+                let result = call.bytes("result")?;
+                self.settle(call.handle()?, async |claim| claim.complete(result).await).await
             }
             "claim_fail" => {
-                let (failure, trace) = failure(&mut call);
+                let (failure, trace) = failure(&mut call)?;
                 let fail = async |claim: &Claim| claim.fail_traced(failure, trace).await;
-                self.settle(call.handle(), fail).await
+                self.settle(call.handle()?, fail).await
             }
-            "claim_progress" => self.report_progress(call.handle(), &call.bytes("data")).await,
+            "claim_progress" => self.report_progress(call.handle()?, &call.bytes("data")?).await,
             "claim_release" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 let release = self.settle(recipe, async |claim| claim.release().await);
                 self.release_once(ticket, recipe, release).await
             }
@@ -169,10 +169,10 @@ impl Recipes {
 
 /// Reads the failure description and the stack trace from the call's arguments. This is used by the
 /// operations that report a task as failed.
-pub(super) fn failure(call: &mut RecipeCall) -> (Failure, String) {
-    let reason = call.text("reason");
-    let retryable = call.boolean("retryable");
-    (Failure { reason, retryable }, call.text("trace"))
+pub(super) fn failure(call: &mut RecipeCall) -> Result<(Failure, String), Error> {
+    let reason = call.text("reason")?;
+    let retryable = call.boolean("retryable")?;
+    Ok((Failure { reason, retryable }, call.text("trace")?))
 }
 
 /// Formats the reason why a task was revoked.

@@ -73,14 +73,15 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "campaign" => {
-                let election = self.candidate(&mut call);
-                let leadership = election.campaign(call.bytes("data")).await?;
+                let election = self.candidate(&mut call)?;
+                let leadership = election.campaign(call.bytes("data")?).await?;
                 Ok(self.register_leadership(ticket, leadership))
             }
             "terms" | "run" => {
                 let policy =
                     if verb == "run" { OnExpiredClient::Fail } else { OnExpiredClient::Warn };
-                let terms = internal::terms(&self.candidate(&mut call), call.bytes("data"), policy);
+                let terms =
+                    internal::terms(&self.candidate(&mut call)?, call.bytes("data")?, policy);
                 let terms = Terms {
                     terms: Mutex::new(terms),
                     losses: (verb == "run").then(Mutex::default),
@@ -91,34 +92,34 @@ impl Recipes {
                 Ok(Value::Recipe(ticket))
             }
             "next_term" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 let terms = self.find::<Terms>(recipe)?;
                 terms.wait(recipe, async |terms| self.next_term(ticket, terms).await).await?
             }
-            "stop" => self.stop_candidate(call.handle()).await,
+            "stop" => self.stop_candidate(call.handle()?).await,
             "wait_lost" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 let term = self.find::<Held>(recipe)?;
                 term.wait(recipe, async |held| held.resource.lost().await).await?;
                 Ok(Value::Done)
             }
             "log_overrun" => {
-                if let Some(overrun) = self.with_term(call.handle(), internal::log_overrun) {
+                if let Some(overrun) = self.with_term(call.handle()?, internal::log_overrun) {
                     overrun.await;
                 }
                 Ok(Value::Done)
             }
             "end_terms" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 self.stop_with(recipe, async |terms: Terms| {
                     self.resign(&terms).await;
                     Ok(())
                 })
                 .await
             }
-            "resign" => self.release::<Held>(ticket, call.handle()).await,
+            "resign" => self.release::<Held>(ticket, call.handle()?).await,
             "leader" => {
-                let leader = self.election(&mut call).leader().await?;
+                let leader = self.election(&mut call)?.leader().await?;
                 let record = |leader: Leader| {
                     Record::new([
                         ("data", Field::Bytes(leader.data)),
@@ -127,13 +128,13 @@ impl Recipes {
                 };
                 Ok(leader.map(record).map_or(Value::Null, Value::Record))
             }
-            "candidates" => participants(self.election(&mut call).candidates().await),
+            "candidates" => participants(self.election(&mut call)?.candidates().await),
             "observe" => {
-                let observer = self.election(&mut call).observe();
+                let observer = self.election(&mut call)?.observe();
                 self.register(ticket, ElectionObserver(Mutex::new(observer)));
                 Ok(Value::Recipe(ticket))
             }
-            "ignore" => self.stop::<ElectionObserver>(call.handle()).await,
+            "ignore" => self.stop::<ElectionObserver>(call.handle()?).await,
             _ => Err(not_implemented(&call)),
         }
     }
@@ -205,23 +206,23 @@ impl Recipes {
         record
     }
 
-    fn election(&self, call: &mut RecipeCall) -> LeaderElection {
-        let layout = match call.number("layout") {
+    fn election(&self, call: &mut RecipeCall) -> Result<LeaderElection, Error> {
+        let layout = match call.number("layout")? {
             1 => ElectionLayout::CuratorLatch,
             2 => ElectionLayout::CuratorSelector,
             3 => ElectionLayout::Kazoo,
             _ => ElectionLayout::Pinfold,
         };
-        LeaderElection::new(self.session.clone(), &call.text("path")).with_layout(layout)
+        Ok(LeaderElection::new(self.session.clone(), &call.text("path")?).with_layout(layout))
     }
 
     /// Creates an election from the call's arguments, including the candidate's priority.
-    fn candidate(&self, call: &mut RecipeCall) -> LeaderElection {
-        let election = self.election(call);
-        match u32::try_from(call.number("priority")) {
+    fn candidate(&self, call: &mut RecipeCall) -> Result<LeaderElection, Error> {
+        let election = self.election(call)?;
+        Ok(match u32::try_from(call.number("priority")?) {
             // Saturate on overflow, and let the recipe reject the out-of-range priority.
             Ok(priority) => election.with_priority(priority.try_into().unwrap_or(u16::MAX)),
             Err(_) => election,
-        }
+        })
     }
 }

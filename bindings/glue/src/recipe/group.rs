@@ -126,10 +126,10 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "join" => {
-                let id = call.text("id");
-                let data = call.bytes("data");
-                let capacity = call.u32("capacity");
-                let membership = self.group(&mut call).join(&id, data, capacity).await?;
+                let id = call.text("id")?;
+                let data = call.bytes("data")?;
+                let capacity = call.u32("capacity")?;
+                let membership = self.group(&mut call)?.join(&id, data, capacity).await?;
                 let record = Record::new([
                     ("recipe", Field::Handle(ticket)),
                     ("token", Field::Long(membership.token())),
@@ -139,13 +139,13 @@ impl Recipes {
                 Ok(Value::Record(record))
             }
             "update" => {
-                let recipe = call.handle();
-                let data = call.bytes("data");
+                let recipe = call.handle()?;
+                let data = call.bytes("data")?;
                 let update = async |membership: &Membership| membership.update(data).await;
                 self.find::<Membership>(recipe)?.write(recipe, update).await??;
                 Ok(Value::Done)
             }
-            "leave" => self.release::<Membership>(ticket, call.handle()).await,
+            "leave" => self.release::<Membership>(ticket, call.handle()?).await,
             "members" => {
                 let record = |member: Member| {
                     Record::new([
@@ -155,15 +155,15 @@ impl Recipes {
                         ("token", Field::Long(member.token)),
                     ])
                 };
-                let members = self.group(&mut call).members().await?;
+                let members = self.group(&mut call)?.members().await?;
                 Ok(Value::Records(members.into_iter().map(record).collect()))
             }
             "watch" => {
-                let members = self.group(&mut call).watch()?;
+                let members = self.group(&mut call)?.watch()?;
                 self.register(ticket, members);
                 Ok(Value::Recipe(ticket))
             }
-            "ignore" => self.stop::<Members>(call.handle()).await,
+            "ignore" => self.stop::<Members>(call.handle()?).await,
             _ => Err(not_implemented(&call)),
         }
     }
@@ -176,16 +176,16 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "start" => {
-                let path = call.text("path");
-                let max_depth = usize::try_from(call.number("max_depth")).ok();
+                let path = call.text("path")?;
+                let max_depth = usize::try_from(call.number("max_depth")?).ok();
                 let tree = TreeCache::start(self.session.clone(), &path, max_depth)?;
                 wait_until_loaded(&tree, &self.session).await?;
-                self.register(ticket, Cache { tree, is_polled: call.boolean("asked") });
+                self.register(ticket, Cache { tree, is_polled: call.boolean("asked")? });
                 Ok(Value::Recipe(ticket))
             }
             "next" => {
-                let recipe = call.handle();
-                let wait_ms = u64::try_from(call.number("wait_ms")).ok();
+                let recipe = call.handle()?;
+                let wait_ms = u64::try_from(call.number("wait_ms")?).ok();
                 let cache = self.find::<Cache>(recipe)?;
                 let change = cache.wait(recipe, async |cache| match wait_ms {
                     None => Some(cache.change_or_error().await),
@@ -200,21 +200,21 @@ impl Recipes {
                 }
             }
             "get" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 let cache = self.find::<Cache>(recipe)?.borrow(recipe).await?;
-                Ok(cached_value(cache.tree.get(&call.text("path"))))
+                Ok(cached_value(cache.tree.get(&call.text("path")?)))
             }
             "children" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 let cache = self.find::<Cache>(recipe)?.borrow(recipe).await?;
-                Ok(Value::Paths(cache.tree.children(&call.text("path"))))
+                Ok(Value::Paths(cache.tree.children(&call.text("path")?)))
             }
-            "stop" => self.stop_with(call.handle(), async |_: Cache| Ok(())).await,
+            "stop" => self.stop_with(call.handle()?, async |_: Cache| Ok(())).await,
             _ => Err(not_implemented(&call)),
         }
     }
 
-    fn group(&self, call: &mut RecipeCall) -> Group {
-        Group::new(self.session.clone(), &call.text("path"))
+    fn group(&self, call: &mut RecipeCall) -> Result<Group, Error> {
+        Ok(Group::new(self.session.clone(), &call.text("path")?))
     }
 }

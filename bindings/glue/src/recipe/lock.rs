@@ -109,19 +109,19 @@ impl Recipes {
         match call.operation().name {
             "lock_acquire" => {
                 let lock =
-                    self.lock(&mut call).remove_when_empty(call.boolean("remove_when_empty"));
-                let data = call.bytes("data");
+                    self.lock(&mut call)?.remove_when_empty(call.boolean("remove_when_empty")?);
+                let data = call.bytes("data")?;
                 let try_acquire = lock.try_acquire(data.clone());
                 let acquired =
                     acquire_within_wait(&mut call, try_acquire, lock.acquire(data)).await?;
                 Ok(self.register_resource(ticket, acquired.map(Resource::Hold)))
             }
-            "lock_participants" => participants(self.lock(&mut call).participants().await),
+            "lock_participants" => participants(self.lock(&mut call)?.participants().await),
             "read_write_lock_acquire" => {
-                let lock = self.read_write_lock(&mut call);
-                let lock = lock.remove_when_empty(call.boolean("remove_when_empty"));
-                let data = call.bytes("data");
-                let is_write = call.number("mode") == 2;
+                let lock = self.read_write_lock(&mut call)?;
+                let lock = lock.remove_when_empty(call.boolean("remove_when_empty")?);
+                let data = call.bytes("data")?;
+                let is_write = call.number("mode")? == 2;
                 let acquired = if is_write {
                     acquire_within_wait(&mut call, lock.try_write(data.clone()), lock.write(data))
                         .await?
@@ -132,27 +132,27 @@ impl Recipes {
                 Ok(self.register_resource(ticket, acquired.map(Resource::Hold)))
             }
             "read_write_lock_participants" => {
-                participants(self.read_write_lock(&mut call).participants().await)
+                participants(self.read_write_lock(&mut call)?.participants().await)
             }
             "semaphore_acquire" => {
-                let semaphore = self.semaphore(&mut call);
-                let semaphore = semaphore.remove_when_empty(call.boolean("remove_when_empty"));
-                let data = call.bytes("data");
+                let semaphore = self.semaphore(&mut call)?;
+                let semaphore = semaphore.remove_when_empty(call.boolean("remove_when_empty")?);
+                let data = call.bytes("data")?;
                 let try_acquire = semaphore.try_acquire(data.clone());
                 let acquired =
                     acquire_within_wait(&mut call, try_acquire, semaphore.acquire(data)).await?;
                 Ok(self.register_resource(ticket, acquired.map(Resource::Hold)))
             }
             "semaphore_participants" => {
-                participants(self.semaphore(&mut call).participants().await)
+                participants(self.semaphore(&mut call)?.participants().await)
             }
             "hold_write" => {
-                let recipe = call.handle();
-                let ops = call.multi_ops("ops");
+                let recipe = call.handle()?;
+                let ops = call.multi_ops("ops")?;
                 let write = async |held: &Held| held.resource.write(ops).await;
                 Ok(Value::Multi(self.find::<Held>(recipe)?.write(recipe, write).await??))
             }
-            "hold_release" => self.release::<Held>(ticket, call.handle()).await,
+            "hold_release" => self.release::<Held>(ticket, call.handle()?).await,
             _ => Err(not_implemented(&call)),
         }
     }
@@ -167,28 +167,28 @@ impl Recipes {
         record
     }
 
-    fn lock(&self, call: &mut RecipeCall) -> Lock {
-        let lock = Lock::new(self.session.clone(), &call.text("path"));
-        lock.with_layout(layout(call))
+    fn lock(&self, call: &mut RecipeCall) -> Result<Lock, Error> {
+        let lock = Lock::new(self.session.clone(), &call.text("path")?);
+        Ok(lock.with_layout(layout(call)?))
     }
 
-    fn read_write_lock(&self, call: &mut RecipeCall) -> ReadWriteLock {
-        let lock = ReadWriteLock::new(self.session.clone(), &call.text("path"));
-        lock.with_layout(layout(call))
+    fn read_write_lock(&self, call: &mut RecipeCall) -> Result<ReadWriteLock, Error> {
+        let lock = ReadWriteLock::new(self.session.clone(), &call.text("path")?);
+        Ok(lock.with_layout(layout(call)?))
     }
 
-    fn semaphore(&self, call: &mut RecipeCall) -> Semaphore {
-        let permits = call.u32("permits");
-        Semaphore::new(self.session.clone(), &call.text("path"), permits)
+    fn semaphore(&self, call: &mut RecipeCall) -> Result<Semaphore, Error> {
+        let permits = call.u32("permits")?;
+        Ok(Semaphore::new(self.session.clone(), &call.text("path")?, permits))
     }
 }
 
-fn layout(call: &mut RecipeCall) -> LockLayout {
-    match call.number("layout") {
+fn layout(call: &mut RecipeCall) -> Result<LockLayout, Error> {
+    Ok(match call.number("layout")? {
         1 => LockLayout::Curator,
         2 => LockLayout::Kazoo,
         _ => LockLayout::Pinfold,
-    }
+    })
 }
 
 /// Acquires a resource within the call's `wait_ms`.
@@ -201,7 +201,7 @@ pub(super) async fn acquire_within_wait<T>(
     try_acquire: impl Future<Output = Result<Option<T>, core::Error>>,
     acquire: impl Future<Output = Result<T, core::Error>>,
 ) -> Result<Option<T>, Error> {
-    let acquired = match u64::try_from(call.number("wait_ms")) {
+    let acquired = match u64::try_from(call.number("wait_ms")?) {
         Err(_) => Some(acquire.await?),
         Ok(0) => try_acquire.await?,
         Ok(wait_ms) => {

@@ -35,7 +35,7 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "start" => {
-                let strategy: Option<Arc<dyn Strategy>> = match call.number("strategy") {
+                let strategy: Option<Arc<dyn Strategy>> = match call.number("strategy")? {
                     1 => Some(Arc::new(RoundRobin::default())),
                     // A custom strategy is application code, which must not run on a runtime
                     // thread. We therefore send the application an event whenever the strategy has
@@ -44,28 +44,28 @@ impl Recipes {
                     _ => Some(Arc::new(LeastLoaded)),
                 };
                 let options = MasterOptions {
-                    max_attempts: call.u32("max_attempts"),
+                    max_attempts: call.u32("max_attempts")?,
                     strategy,
                     retention: retention_period(call.milliseconds("keep_results_ms")?),
                     dead_retention: retention_period(call.milliseconds("keep_dead_ms")?),
-                    ..MasterOptions::new(call.text("id"))
+                    ..MasterOptions::new(call.text("id")?)
                 };
                 let builder =
-                    MasterBuilder::from(options).max_results(call.u32("max_results").into());
-                let master = builder.start(&self.session, &call.text("root")).await?;
+                    MasterBuilder::from(options).max_results(call.u32("max_results")?.into());
+                let master = builder.start(&self.session, &call.text("root")?).await?;
                 self.services.add::<Master>(ticket);
                 self.register(ticket, master);
                 Ok(Value::Recipe(ticket))
             }
             "assign" => {
-                let recipe = call.handle();
-                let task = task_id(&call.text("task"))?;
-                let worker = Some(call.text("worker")).filter(|worker| !worker.is_empty());
+                let recipe = call.handle()?;
+                let task = task_id(&call.text("task")?)?;
+                let worker = Some(call.text("worker")?).filter(|worker| !worker.is_empty());
                 self.find::<Master>(recipe)?.borrow(recipe).await?.assign(task, worker);
                 Ok(Value::Done)
             }
             "stop" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 self.services.stop::<Master>(recipe, self.stop::<Master>(recipe)).await
             }
             _ => Err(not_implemented(&call)),

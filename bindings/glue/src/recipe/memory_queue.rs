@@ -111,14 +111,14 @@ fn run(
     match call.operation().name {
         "schedule_add_undeclared" => queue.add_schedule(&json_definition(&mut call)?)?,
         "schedule_remove_undeclared" => {
-            return Ok(Value::Bool(queue.remove_schedule(&call.text("schedule"))?));
+            return Ok(Value::Bool(queue.remove_schedule(&call.text("schedule")?)?));
         }
         "schedule_describe" => return Ok(descriptions(&queue.schedules())),
         "task_queue_submit_calls" => queue.submit(agenda, job_batch(&mut call)?)?,
         "task_queue_pause" => queue.pause(),
         "task_queue_resume" => queue.resume(agenda),
         "task_queue_find" => {
-            return Ok(queue.find(&call.text("key")).map_or(Value::Null, keyed_task));
+            return Ok(queue.find(&call.text("key")?).map_or(Value::Null, keyed_task));
         }
         "task_queue_job_counts" => return Ok(jobs::counts(&queue.counts())),
         "task_queue_jobs" => {
@@ -127,7 +127,7 @@ fn run(
         }
         "task_queue_dead_letters_of" => {
             let mut letters = Vec::new();
-            for task in call.strings("tasks") {
+            for task in call.strings("tasks")? {
                 letters.extend(queue.dead_letter(&task_id(&task)?).map(dead_letter));
             }
             return Ok(Value::Records(letters));
@@ -135,7 +135,7 @@ fn run(
         name if name.starts_with("task_queue_function_") => {
             return functions::run_in_memory(queue, agenda, call);
         }
-        _ => return run_on_task(queue, agenda, &task_id(&call.text("task"))?, call),
+        _ => return run_on_task(queue, agenda, &task_id(&call.text("task")?)?, call),
     }
     Ok(Value::Done)
 }
@@ -148,9 +148,9 @@ fn run_on_task(
 ) -> Result<Value, Error> {
     let optional = |record: Option<Record>| record.map_or(Value::Null, Value::Record);
     Ok(match call.operation().name {
-        "task_queue_cancel" => Value::Bool(queue.cancel(agenda, task, &call.text("reason"))),
+        "task_queue_cancel" => Value::Bool(queue.cancel(agenda, task, &call.text("reason")?)),
         "task_queue_cancel_workflow" => {
-            Value::Bool(queue.cancel_workflow(agenda, task, &call.text("reason")))
+            Value::Bool(queue.cancel_workflow(agenda, task, &call.text("reason")?))
         }
         "task_queue_workflow" => queue.workflow(task).as_ref().map_or(Value::Null, jobs::counts),
         "task_queue_retry" => Value::Bool(queue.retry(agenda, task)),
@@ -164,17 +164,17 @@ fn run_on_task(
         }
         "task_queue_result" => {
             let finished = queue.result(task).ok_or_else(|| unfinished(queue, task))?;
-            return result(&call.text("root"), finished);
+            return result(&call.text("root")?, finished);
         }
         "task_queue_next_progress" => {
             return queue.result(task).map(|_| Value::Null).ok_or_else(|| unfinished(queue, task));
         }
         "worker_progress" => {
-            queue.report(task, call.number("token"), call.bytes("data"));
+            queue.report(task, call.number("token")?, call.bytes("data")?);
             Value::Done
         }
         "worker_complete" | "worker_settle" => {
-            queue.finish(agenda, task, call.number("token"), outcome(call.verb(), &mut call)?);
+            queue.finish(agenda, task, call.number("token")?, outcome(call.verb(), &mut call)?);
             Value::Done
         }
         _ => return Err(not_implemented(&call)),

@@ -40,21 +40,21 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         if verb == "start" {
-            let path = call.text("path");
-            let id = call.text("id");
-            let items = call.strings("items");
-            let capacity = call.u32("capacity");
+            let path = call.text("path")?;
+            let id = call.text("id")?;
+            let items = call.strings("items")?;
+            let capacity = call.u32("capacity")?;
             let started = Partitioner::start(&self.session, &path, &id, items, capacity).await?;
             self.register(ticket, started);
             return Ok(Value::Recipe(ticket));
         }
-        let recipe = call.handle();
+        let recipe = call.handle()?;
         if verb == "close" {
             return self.stop::<Partitioner>(recipe).await;
         }
         if verb == "write" {
-            let item = call.text("item");
-            let ops = call.multi_ops("ops");
+            let item = call.text("item")?;
+            let ops = call.multi_ops("ops")?;
             let write = async |partitioner: &Partitioner| partitioner.write(&item, ops).await;
             return Ok(Value::Multi(
                 self.find::<Partitioner>(recipe)?.write(recipe, write).await??,
@@ -69,7 +69,7 @@ impl Recipes {
                 Ok(Value::Records(partitioner.held().into_iter().map(record).collect()))
             }
             "release" => {
-                partitioner.release(&call.text("item")).await?;
+                partitioner.release(&call.text("item")?).await?;
                 Ok(Value::Done)
             }
             _ => Err(not_implemented(&call)),

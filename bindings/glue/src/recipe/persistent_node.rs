@@ -37,14 +37,14 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         if verb == "start" {
-            let path = call.text("path");
-            let data = call.bytes("data");
+            let path = call.text("path")?;
+            let data = call.bytes("data")?;
             let mode = mode(&mut call)?;
             let node = PersistentNode::start(&self.session, &path, data, mode)?;
             self.register(ticket, node);
             return Ok(Value::Recipe(ticket));
         }
-        let recipe = call.handle();
+        let recipe = call.handle()?;
         if verb == "close" {
             return self.stop::<PersistentNode>(recipe).await;
         }
@@ -53,7 +53,7 @@ impl Recipes {
             "now" => Ok(node.borrow(recipe).await?.now().map_or(Value::Null, record)),
             "kept" => node.wait(recipe, wait_until_created).await?,
             "set" => {
-                let data = call.bytes("data");
+                let data = call.bytes("data")?;
                 node.wait(recipe, async |node| node.set(data).await).await??;
                 Ok(Value::Done)
             }
@@ -78,7 +78,7 @@ fn record((path, token): (String, i64)) -> Value {
 
 /// Parses the `mode` argument. A persistent node supports only three of the create modes.
 fn mode(call: &mut RecipeCall) -> Result<NodeMode, Error> {
-    match call.number("mode") {
+    match call.number("mode")? {
         0 => Ok(NodeMode::Persistent),
         1 => Ok(NodeMode::Ephemeral),
         3 => Ok(NodeMode::EphemeralSequential),

@@ -16,18 +16,18 @@ use crate::{Error, Value};
 
 impl Recipes {
     pub(super) async fn run_queue(&self, verb: &str, mut call: RecipeCall) -> Result<Value, Error> {
-        let queue = self.queue(call.text("path"));
+        let queue = self.queue(call.text("path")?);
         match verb {
-            "put" => queue.put(call.bytes("data"), priority(&mut call)).await?,
-            "put_many" => queue.put_many(call.payloads("items"), priority(&mut call)).await?,
+            "put" => queue.put(call.bytes("data")?, priority(&mut call)?).await?,
+            "put_many" => queue.put_many(call.payloads("items")?, priority(&mut call)?).await?,
             "take" => {
                 let taken = acquire_within_wait(&mut call, queue.try_take(), queue.take()).await?;
                 let taken = taken.map(|taken| Value::Record(item(taken).into_dequeued()));
                 return Ok(taken.unwrap_or(Value::Null));
             }
             "put_back" => {
-                let data = call.bytes("data");
-                let path = call.text("item");
+                let data = call.bytes("data")?;
+                let path = call.text("item")?;
                 let requeue = queue.put_back(QueueItem { data, priority: 0, path });
                 // Closing the client aborts pending operations, so we return the item to its queue
                 // from a separate task. `shutdown` waits until the item is back in the queue.
@@ -50,14 +50,14 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         if verb == "complete" {
-            return self.complete_item(call.handle(), call.multi_ops("ops")).await;
+            return self.complete_item(call.handle()?, call.multi_ops("ops")?).await;
         }
-        let queue = self
-            .locking_queues
-            .get_or_create(call.text("path"), |path| LockingQueue::new(self.session.clone(), path));
+        let queue = self.locking_queues.get_or_create(call.text("path")?, |path| {
+            LockingQueue::new(self.session.clone(), path)
+        });
         match verb {
-            "put" => queue.put_at(call.bytes("data"), priority(&mut call)).await?,
-            "put_many" => queue.put_many(call.payloads("items"), priority(&mut call)).await?,
+            "put" => queue.put_at(call.bytes("data")?, priority(&mut call)?).await?,
+            "put_many" => queue.put_many(call.payloads("items")?, priority(&mut call)?).await?,
             "consume" => {
                 let taken =
                     acquire_within_wait(&mut call, queue.try_consume(), queue.consume()).await?;
@@ -99,8 +99,8 @@ impl Recipes {
 
 /// Takes the `priority` argument, saturating on overflow. We do not check the range here, because
 /// the recipe rejects an out-of-range priority.
-fn priority(call: &mut RecipeCall) -> u16 {
-    u16::try_from(call.u32("priority")).unwrap_or(u16::MAX)
+fn priority(call: &mut RecipeCall) -> Result<u16, Error> {
+    Ok(u16::try_from(call.u32("priority")?).unwrap_or(u16::MAX))
 }
 
 fn number(count: usize) -> Value {

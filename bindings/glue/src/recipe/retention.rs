@@ -12,34 +12,34 @@ use crate::{Error, Value};
 
 impl Recipes {
     pub(super) async fn run_retention(&self, mut call: RecipeCall) -> Result<Value, Error> {
-        let queue = self.task_queue(&mut call);
+        let queue = self.task_queue(&mut call)?;
         match call.operation().name {
             "task_queue_dead_letters" => {
-                let after = match call.text("after").as_str() {
+                let after = match call.text("after")?.as_str() {
                     "" => None,
                     task => Some(task_id(task)?),
                 };
-                let limit = usize::try_from(call.u32("limit")).unwrap_or(usize::MAX);
+                let limit = usize::try_from(call.u32("limit")?).unwrap_or(usize::MAX);
                 let letters = queue.dead_letters(after.as_ref(), limit).await?;
                 Ok(Value::Records(letters.into_iter().map(dead_letter).collect()))
             }
             "task_queue_dead_letters_of" => {
                 let tasks: Result<Vec<_>, _> =
-                    call.strings("tasks").iter().map(|task| task_id(task)).collect();
+                    call.strings("tasks")?.iter().map(|task| task_id(task)).collect();
                 let letters = queue.dead_letters_of(&tasks?).await?;
                 Ok(Value::Records(letters.into_iter().map(dead_letter).collect()))
             }
             "task_queue_replay" => {
-                let task = task_id(&call.text("task"))?;
+                let task = task_id(&call.text("task")?)?;
                 Ok(Value::Task(queue.replay(&task).await?.to_string()))
             }
             "task_queue_replay_dead" => {
-                let names = call.strings("causes");
+                let names = call.strings("causes")?;
                 let causes: Result<Vec<Cause>, _> = names.iter().map(|name| name.parse()).collect();
                 Ok(task_ids(&queue.replay_dead(&causes?).await?))
             }
             "task_queue_forget" => {
-                let task = task_id(&call.text("task"))?;
+                let task = task_id(&call.text("task")?)?;
                 Ok(Value::Bool(queue.forget(&task).await?))
             }
             "task_queue_forget_results" => Ok(count(queue.forget_results(age(&mut call)?).await?)),

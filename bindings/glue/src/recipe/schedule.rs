@@ -23,14 +23,14 @@ impl Recipes {
         verb: &str,
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
-        let schedules = Schedules::new(self.session.clone(), &call.text("root"));
+        let schedules = Schedules::new(self.session.clone(), &call.text("root")?);
         let has_name = !matches!(verb, "list" | "declare" | "add_undeclared" | "describe");
-        let name = if has_name { call.text("schedule") } else { String::new() };
+        let name = if has_name { call.text("schedule")? } else { String::new() };
         match verb {
             "declare" => {
                 let declared: Vec<ScheduleDefinition> =
-                    from_json(call.text("schedules").as_bytes())?;
-                schedules.declare_definitions(&call.strings("tasks"), &declared).await?;
+                    from_json(call.text("schedules")?.as_bytes())?;
+                schedules.declare_definitions(&call.strings("tasks")?, &declared).await?;
             }
             "add" => schedules.add_definition(&definition(name, &mut call)?).await?,
             "add_skip_overlap" => {
@@ -57,17 +57,17 @@ impl Recipes {
 }
 
 fn definition(name: String, call: &mut RecipeCall) -> Result<ScheduleDefinition, Error> {
-    let cron = call.text("cron");
-    let zone = call.text("zone");
+    let cron = call.text("cron")?;
+    let zone = call.text("zone")?;
     let timing = Timing::from_arguments(cron, zone, call.milliseconds("every_ms")?)?;
-    let missed = usize::try_from(call.number("missed")).ok();
+    let missed = usize::try_from(call.number("missed")?).ok();
     let missed = missed.and_then(|index| MISSED_POLICIES.get(index).copied()).unwrap_or_default();
     let definition = ScheduleDefinition::new(name, timing).missed(missed);
-    Ok(definition.payload(call.bytes("payload")).options(task_options(call)?))
+    Ok(definition.payload(call.bytes("payload")?).options(task_options(call)?))
 }
 
 pub(super) fn json_definition(call: &mut RecipeCall) -> Result<ScheduleDefinition, Error> {
-    Ok(from_json(call.text("definition").as_bytes())?)
+    Ok(from_json(call.text("definition")?.as_bytes())?)
 }
 
 pub(super) fn descriptions(schedules: &[ScheduleInfo]) -> Value {

@@ -35,57 +35,59 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "submit" => {
-                let queue = self.task_queue(&mut call);
-                let payload = call.bytes("payload");
+                let queue = self.task_queue(&mut call)?;
+                let payload = call.bytes("payload")?;
                 let task = queue.submit_with(payload, task_options(&mut call)?).await?;
                 Ok(Value::Task(task.to_string()))
             }
             "submit_many" | "submit_many_keyed" => {
-                let queue = self.task_queue(&mut call);
-                let payloads = call.payloads("payloads");
-                let keys = (verb == "submit_many_keyed").then(|| call.strings("keys"));
+                let queue = self.task_queue(&mut call)?;
+                let payloads = call.payloads("payloads")?;
+                let keys =
+                    (verb == "submit_many_keyed").then(|| call.strings("keys")).transpose()?;
                 let batch = batch(payloads, keys, &mut call)?;
                 Ok(task_ids(&queue.submit_batch_with(batch).await?))
             }
             "submit_calls" => {
-                let queue = self.task_queue(&mut call);
+                let queue = self.task_queue(&mut call)?;
                 let tasks = job_batch(&mut call)?.find_or_submit(&queue).await?;
                 Ok(Value::Records(tasks.into_iter().map(submitted_task).collect()))
             }
             "results" => {
-                let results = self.task_queue(&mut call).results();
+                let results = self.task_queue(&mut call)?.results();
                 Ok(self.subscribe(ticket, Source::Results(results)))
             }
             "progress" => {
-                let task = task_id(&call.text("task"))?;
-                let progress = self.task_queue(&mut call).progress(&task);
+                let task = task_id(&call.text("task")?)?;
+                let progress = self.task_queue(&mut call)?.progress(&task);
                 Ok(self.subscribe(ticket, Source::Progress(progress)))
             }
             "last_progress" => {
-                let task = task_id(&call.text("task"))?;
-                let found = self.task_queue(&mut call).last_progress(&task).await?;
+                let task = task_id(&call.text("task")?)?;
+                let found = self.task_queue(&mut call)?.last_progress(&task).await?;
                 Ok(found.map_or(Value::Null, |found| Value::Record(progress_event(found).into())))
             }
             "limit_events" => {
                 let limit = call.non_negative("max_events")?;
-                if let Ok(subscription) = self.find::<Subscription>(call.handle()) {
+                if let Ok(subscription) = self.find::<Subscription>(call.handle()?) {
                     subscription.try_inspect(|subscription| subscription.raise_limit(limit));
                 }
                 Ok(Value::Done)
             }
-            "ignore" => self.stop::<Subscription>(call.handle()).await,
+            "ignore" => self.stop::<Subscription>(call.handle()?).await,
             "result" => {
-                let task = task_id(&call.text("task"))?;
-                let root = call.text("root");
+                let task = task_id(&call.text("task")?)?;
+                let root = call.text("root")?;
                 result(&root, self.task_queue_at(&root).result_with_cause(&task).await?)
             }
             "find" => {
-                let queue = self.task_queue(&mut call);
-                let key = call.text("key");
+                let queue = self.task_queue(&mut call)?;
+                let key = call.text("key")?;
                 Ok(KeyedTask::find(&queue, &key).await?.map_or(Value::Null, keyed_task))
             }
             "job" | "jobs" | "job_counts" | "next_progress" | "workflow" | "cancel_workflow" => {
-                Box::pin(jobs::run(&self.task_queue(&mut call), verb, call)).await
+                let queue = self.task_queue(&mut call)?;
+                Box::pin(jobs::run(&queue, verb, call)).await
             }
             "relay" | "relay_next" | "relay_stop" => {
                 Box::pin(self.run_relay(ticket, verb, call)).await
@@ -101,20 +103,20 @@ impl Recipes {
 
     /// Runs an administrative operation, such as pausing the queue or reading its metrics.
     async fn run_admin(&self, verb: &str, mut call: RecipeCall) -> Result<Value, Error> {
-        let queue = self.task_queue(&mut call);
+        let queue = self.task_queue(&mut call)?;
         match verb {
             "pause" => queue.pause().await?,
             "resume" => queue.resume().await?,
-            "pause_worker" => queue.pause_worker(&call.text("worker")).await?,
-            "resume_worker" => queue.resume_worker(&call.text("worker")).await?,
-            "drain_worker" => queue.drain_worker(&call.text("worker")).await?,
+            "pause_worker" => queue.pause_worker(&call.text("worker")?).await?,
+            "resume_worker" => queue.resume_worker(&call.text("worker")?).await?,
+            "drain_worker" => queue.drain_worker(&call.text("worker")?).await?,
             "is_paused" => return Ok(Value::Bool(queue.is_paused().await?)),
             "name_of" => {
-                let name = queue.name_of(&task_id(&call.text("task"))?).await?;
+                let name = queue.name_of(&task_id(&call.text("task")?)?).await?;
                 return Ok(name.map_or(Value::Null, Value::Task));
             }
             "status" => {
-                let found = queue.status(&task_id(&call.text("task"))?).await?;
+                let found = queue.status(&task_id(&call.text("task")?)?).await?;
                 return Ok(found.map_or(Value::Null, |found| Value::Record(status(found))));
             }
             "counts" => return Ok(Value::Record(counts(queue.counts().await?))),
@@ -124,13 +126,13 @@ impl Recipes {
                 retention_period(call.milliseconds("keep_results_ms")?),
                 retention_period(call.milliseconds("keep_failed_ms")?),
             ),
-            "retry" => return Ok(Value::Bool(queue.retry(&task_id(&call.text("task"))?).await?)),
+            "retry" => return Ok(Value::Bool(queue.retry(&task_id(&call.text("task")?)?).await?)),
             "run_now" => {
-                return Ok(Value::Bool(queue.run_now(&task_id(&call.text("task"))?).await?));
+                return Ok(Value::Bool(queue.run_now(&task_id(&call.text("task")?)?).await?));
             }
             "cancel" => {
-                let task = task_id(&call.text("task"))?;
-                return Ok(Value::Bool(queue.cancel(&task, &call.text("reason")).await?));
+                let task = task_id(&call.text("task")?)?;
+                return Ok(Value::Bool(queue.cancel(&task, &call.text("reason")?).await?));
             }
             _ if verb.starts_with("function_") => {
                 return Box::pin(functions::run(&queue, call)).await;
@@ -140,8 +142,8 @@ impl Recipes {
         Ok(Value::Done)
     }
 
-    pub(super) fn task_queue(&self, call: &mut RecipeCall) -> Arc<TaskQueue> {
-        self.task_queue_at(&call.text("root"))
+    pub(super) fn task_queue(&self, call: &mut RecipeCall) -> Result<Arc<TaskQueue>, Error> {
+        Ok(self.task_queue_at(&call.text("root")?))
     }
 
     fn task_queue_at(&self, root: &str) -> Arc<TaskQueue> {
@@ -157,14 +159,13 @@ fn batch(
     call: &mut RecipeCall,
 ) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
     let count = payloads.len();
-    let key = call.text("key");
+    let has_key = !call.is_empty_text("key");
     let options = task_options(call)?;
-    if !key.is_empty() && (count > 1 || keys.is_some()) {
+    if has_key && (count > 1 || keys.is_some()) {
         let message = "key identifies a single task; pass one key per payload in keys instead";
         return Err(Error::invalid_argument(message));
     }
     let Some(keys) = keys else {
-        let options = if key.is_empty() { options } else { options.key(key) };
         return Ok(payloads.into_iter().map(|payload| (payload, options.clone())).collect());
     };
     if keys.len() != count {
@@ -277,11 +278,11 @@ pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
     let mut values = Vec::with_capacity(options.len());
     for arg in options {
         let value = match arg.kind {
-            Kind::Text => Json::from(call.text(arg.name)),
-            Kind::TextList => call.strings(arg.name).into(),
-            Kind::Properties => call.properties(arg.name).into_iter().collect(),
-            Kind::Bool => call.boolean(arg.name).into(),
-            Kind::F64 => match call.float(arg.name) {
+            Kind::Text => Json::from(call.text(arg.name)?),
+            Kind::TextList => call.strings(arg.name)?.into(),
+            Kind::Properties => call.properties(arg.name)?.into_iter().collect(),
+            Kind::Bool => call.boolean(arg.name)?.into(),
+            Kind::F64 => match call.float(arg.name)? {
                 number if number.is_finite() => number.into(),
                 number => {
                     let message = format!("{} is {number}, but must be finite", arg.name);
@@ -293,7 +294,7 @@ pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
             }
             // Every option of this type is a duration or a time.
             Kind::I64 => call.milliseconds(arg.name)?.into(),
-            _ => call.number(arg.name).into(),
+            _ => call.number(arg.name)?.into(),
         };
         values.push((arg.name, value));
     }
@@ -314,6 +315,25 @@ mod tests {
     fn options_from(values: Vec<Argument>) -> TaskOptions {
         let arguments = [vec!["/queue".into(), Bytes::new().into()], values].concat();
         task_options(&mut RecipeCall::new("task_queue_submit", arguments).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn the_key_option_applies_only_to_a_batch_of_one() {
+        let batch_with_key = |count: usize, key: &str| {
+            let (_, submit) = API.recipe("task_queue_submit_many").unwrap();
+            let payloads = vec![Bytes::new(); count];
+            let arguments = submit.args.iter().map(|arg| match arg.name {
+                "root" => "/queue".into(),
+                "payloads" => payloads.clone().into(),
+                "key" => key.into(),
+                _ => Argument::Absent,
+            });
+            let mut call = RecipeCall::new(submit.name, arguments.collect()).unwrap();
+            batch(payloads, None, &mut call)
+        };
+        assert_eq!(batch_with_key(1, "k").unwrap()[0].1, TaskOptions::new().key("k"));
+        assert_eq!(batch_with_key(2, "").unwrap()[1].1, TaskOptions::new());
+        assert_eq!(batch_with_key(2, "k").unwrap_err().code, code::INVALID_ARGUMENT);
     }
 
     #[test]

@@ -8,11 +8,11 @@ use crate::{Error, Value};
 
 impl Recipes {
     pub(super) async fn run_tree(&self, verb: &str, mut call: RecipeCall) -> Result<Value, Error> {
-        let path = call.text("path");
+        let path = call.text("path")?;
         match verb {
             "ensure" => ensure_path(&self.session, &path).await?,
             "delete" => delete_tree(&self.session, &path).await?,
-            "copy" => copy_tree(&self.session, &path, &call.text("to")).await?,
+            "copy" => copy_tree(&self.session, &path, &call.text("to")?).await?,
             _ => return Err(not_implemented(&call)),
         }
         Ok(Value::Done)

@@ -59,22 +59,22 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "watch_data" => {
-                let view = View::of_data(&self.session, &call.text("path")).await?;
+                let view = View::of_data(&self.session, &call.text("path")?).await?;
                 self.register(ticket, StateWatch::Data(view.into()));
                 Ok(Value::Recipe(ticket))
             }
             "watch_children" => {
-                let view = View::of_children(&self.session, &call.text("path")).await?;
+                let view = View::of_children(&self.session, &call.text("path")?).await?;
                 self.register(ticket, StateWatch::Children(view.into()));
                 Ok(Value::Recipe(ticket))
             }
             "next_state" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 let watch = self.find::<StateWatch>(recipe)?;
                 let state = watch.wait(recipe, async |watch| watch.next_state().await).await?;
                 Ok(state.inspect_err(|_| self.clone().finish(recipe, None))?)
             }
-            "unwatch" => self.stop_with(call.handle(), async |_: StateWatch| Ok(())).await,
+            "unwatch" => self.stop_with(call.handle()?, async |_: StateWatch| Ok(())).await,
             _ => Err(not_implemented(&call)),
         }
     }

@@ -24,34 +24,35 @@ impl Recipes {
     ) -> Result<Value, Error> {
         match verb {
             "start" | "serve" => {
-                let options = WorkerOptions::new(call.text("id"), call.u32("capacity"));
-                let mut options = WorkerOptions { abilities: call.strings("abilities"), ..options };
-                let handlers = if verb == "serve" { call.strings("handlers") } else { Vec::new() };
+                let options = WorkerOptions::new(call.text("id")?, call.u32("capacity")?);
+                let mut options =
+                    WorkerOptions { abilities: call.strings("abilities")?, ..options };
+                let handlers = if verb == "serve" { call.strings("handlers")? } else { Vec::new() };
                 // A worker that declares no handler already receives the unnamed tasks.
                 if handlers != [""] {
                     options = options.with_functions(handlers.iter().map(String::as_str));
                 }
-                let worker = Worker::start(&self.session, &call.text("root"), options).await?;
+                let worker = Worker::start(&self.session, &call.text("root")?, options).await?;
                 Ok(self.register_worker(ticket, WorkerKind::Plain(worker)))
             }
             "serve_app" => {
                 let app = app(&mut call)?;
-                let builder = app.worker().id(call.text("id")).capacity(call.u32("capacity"));
+                let builder = app.worker().id(call.text("id")?).capacity(call.u32("capacity")?);
                 let worker = builder.start(&self.session).await?;
                 Ok(self.register_worker(ticket, WorkerKind::App(worker)))
             }
             "stop" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 let grace = call.milliseconds("grace_ms")?;
                 let stop = self.stop_worker(recipe, Duration::from_millis(grace));
                 self.services.stop::<HostedWorker>(recipe, stop).await
             }
             "drain" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 self.services.stop::<HostedWorker>(recipe, self.drain_worker(recipe)).await
             }
             "pause" | "resume" => {
-                let recipe = call.handle();
+                let recipe = call.handle()?;
                 let worker = self.find::<HostedWorker>(recipe)?;
                 // This call fails if another caller stops the worker at the same time. We can
                 // ignore the error, because a stopped worker does not accept tasks.
@@ -149,16 +150,16 @@ impl Recipes {
         verb: &str,
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
-        let recipe = call.handle();
+        let recipe = call.handle()?;
         let running = self.find::<HostedWorker>(recipe)?;
-        let token = call.number("token");
+        let token = call.number("token")?;
         let task = AssignmentRef {
-            task: task_id(&call.text("task"))?,
+            task: task_id(&call.text("task")?)?,
             token: (token != 0).then_some(token),
         };
         if verb == "progress" {
             // A report waits while the client is disconnected, which must not delay a stop.
-            let data = call.bytes("data");
+            let data = call.bytes("data")?;
             running.wait(recipe, async |hosted| hosted.host.progress(&task, &data).await).await??;
             return Ok(Value::Done);
         }
@@ -171,40 +172,40 @@ impl Recipes {
 
 /// Reads the description of an App from the arguments of `worker_serve_app`.
 fn app(call: &mut RecipeCall) -> Result<AppHost, Error> {
-    let schedules: Vec<ScheduleDefinition> = from_json(call.text("schedules").as_bytes())?;
-    Ok(AppHost::new(call.text("root"))
-        .tasks(call.strings("tasks"))
+    let schedules: Vec<ScheduleDefinition> = from_json(call.text("schedules")?.as_bytes())?;
+    Ok(AppHost::new(call.text("root")?)
+        .tasks(call.strings("tasks")?)
         .schedules(schedules)
-        .aliases(call.properties("aliases"))
-        .abilities(call.strings("abilities"))
+        .aliases(call.properties("aliases")?)
+        .abilities(call.strings("abilities")?)
         .keep_results(retention_period(call.milliseconds("keep_results_ms")?))
         .keep_failed(retention_period(call.milliseconds("keep_failed_ms")?))
-        .max_results(call.u32("max_results").into()))
+        .max_results(call.u32("max_results")?.into()))
 }
 
 /// Reads how a handler ended from the arguments of the operation that reports it.
 pub(super) fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcome, Error> {
     let ((failure, trace), delay_ms) = match verb {
-        "complete" => return Ok(HandlerOutcome::Done(call.bytes("result"))),
+        "complete" => return Ok(HandlerOutcome::Done(call.bytes("result")?)),
         "release" => return Ok(HandlerOutcome::GivenBack),
-        "settle" => match call.text("ending").as_str() {
+        "settle" => match call.text("ending")?.as_str() {
             "give_back" => return Ok(HandlerOutcome::GivenBack),
-            "forward" => return Ok(HandlerOutcome::Forwarded(task_id(&call.text("reason"))?)),
-            _ if call.boolean("declined") => {
+            "forward" => return Ok(HandlerOutcome::Forwarded(task_id(&call.text("reason")?)?)),
+            _ if call.boolean("declined")? => {
                 let fallback =
-                    Some(call.text("fallback")).filter(|text| !text.is_empty()).map(Into::into);
-                return Ok(HandlerOutcome::Declined { reason: call.text("reason"), fallback });
+                    Some(call.text("fallback")?).filter(|text| !text.is_empty()).map(Into::into);
+                return Ok(HandlerOutcome::Declined { reason: call.text("reason")?, fallback });
             }
-            _ => (failure(call), call.number("delay_ms").try_into().ok()),
+            _ => (failure(call)?, call.number("delay_ms")?.try_into().ok()),
         },
-        "fail" => (failure(call), None),
+        "fail" => (failure(call)?, None),
         "retry" => {
-            let failure = (call.text("reason").into(), call.text("trace"));
+            let failure = (call.text("reason")?.into(), call.text("trace")?);
             (failure, Some(call.milliseconds("delay_ms")?))
         }
         _ => return Err(not_implemented(call)),
     };
-    let error_type = (verb == "settle").then(|| call.text("error_type"));
+    let error_type = (verb == "settle").then(|| call.text("error_type")).transpose()?;
     let delay = delay_ms.map(Duration::from_millis);
     Ok(HandlerOutcome::Failed { failure, trace, error_type, delay })
 }

@@ -12,7 +12,7 @@ use crate::recipe::not_implemented;
 use crate::{Error, Value};
 
 pub(super) async fn run(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value, Error> {
-    let names = call.strings("names");
+    let names = call.strings("names")?;
     match call.verb() {
         "function_pause" => {
             for name in &names {
@@ -26,17 +26,17 @@ pub(super) async fn run(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value
         }
         "function_limit" => queue.limit_functions(&names, limit(&mut call)?).await?,
         "function_counts" => return Ok(counts(&JobReader::counts_of(queue, &names).await?)),
-        "function_find" => return Ok(job(queue.find_job(&names, &call.text("key")).await?)),
+        "function_find" => return Ok(job(queue.find_job(&names, &call.text("key")?).await?)),
         "function_purge" => {
-            let jobs = selection(call.text("state").parse()?, names, &mut call);
+            let jobs = selection(call.text("state")?.parse()?, names, &mut call)?;
             return Ok(number(queue.purge_jobs(jobs).await?));
         }
         "function_retry" => {
-            let jobs = selection(JobState::Failed, names, &mut call);
+            let jobs = selection(JobState::Failed, names, &mut call)?;
             return Ok(number(queue.retry_jobs(&jobs).await?));
         }
         "function_run_delayed" => {
-            let jobs = queue.select_jobs(&selection(JobState::Delayed, names, &mut call)).await?;
+            let jobs = queue.select_jobs(&selection(JobState::Delayed, names, &mut call)?).await?;
             return Ok(number(queue.run_now_many(&jobs).await?));
         }
         _ => return Err(not_implemented(&call)),
@@ -49,23 +49,23 @@ pub(in crate::recipe) fn run_in_memory(
     agenda: &mut Agenda,
     mut call: RecipeCall,
 ) -> Result<Value, Error> {
-    let names = call.strings("names");
+    let names = call.strings("names")?;
     match call.verb() {
         "function_pause" => queue.pause_functions(&names),
         "function_resume" => queue.resume_functions(agenda, &names),
         "function_limit" => MemoryQueue::check_limit(&limit(&mut call)?)?,
         "function_counts" => return Ok(counts(&queue.counts_of(&names))),
-        "function_find" => return Ok(job(queue.find_job(&names, &call.text("key")))),
+        "function_find" => return Ok(job(queue.find_job(&names, &call.text("key")?))),
         "function_purge" => {
-            let jobs = selection(call.text("state").parse()?, names, &mut call);
+            let jobs = selection(call.text("state")?.parse()?, names, &mut call)?;
             return Ok(number(queue.purge_jobs(agenda, &jobs)));
         }
         "function_retry" => {
-            let jobs = selection(JobState::Failed, names, &mut call);
+            let jobs = selection(JobState::Failed, names, &mut call)?;
             return Ok(number(queue.retry_jobs(agenda, &jobs)));
         }
         "function_run_delayed" => {
-            let jobs = queue.select_jobs(&selection(JobState::Delayed, names, &mut call));
+            let jobs = queue.select_jobs(&selection(JobState::Delayed, names, &mut call)?);
             return Ok(number(jobs.iter().map(|job| u64::from(queue.run_now(agenda, job))).sum()));
         }
         _ => return Err(not_implemented(&call)),
@@ -73,15 +73,19 @@ pub(in crate::recipe) fn run_in_memory(
     Ok(Value::Done)
 }
 
-fn selection(state: JobState, names: Vec<String>, call: &mut RecipeCall) -> JobSelection {
+fn selection(
+    state: JobState,
+    names: Vec<String>,
+    call: &mut RecipeCall,
+) -> Result<JobSelection, Error> {
     let jobs = JobSelection::new([state]).names(names);
-    call.strings("error_types").into_iter().fold(jobs, JobSelection::error_type)
+    Ok(call.strings("error_types")?.into_iter().fold(jobs, JobSelection::error_type))
 }
 
 fn limit(call: &mut RecipeCall) -> Result<FunctionLimit, Error> {
     let period = Duration::from_millis(call.milliseconds("period_ms")?);
-    let limit = FunctionLimit::new().max_running(call.u32("max_running"));
-    Ok(limit.max_starts(call.u32("max_starts"), period))
+    let limit = FunctionLimit::new().max_running(call.u32("max_running")?);
+    Ok(limit.max_starts(call.u32("max_starts")?, period))
 }
 
 fn job(id: Option<TaskId>) -> Value {

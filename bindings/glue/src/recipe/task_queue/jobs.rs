@@ -19,12 +19,12 @@ pub(super) async fn run(
     match verb {
         "next_progress" => return next_progress(queue, call).await,
         "workflow" => {
-            let found = queue.workflow(&task_id(&call.text("task"))?).await?;
+            let found = queue.workflow(&task_id(&call.text("task")?)?).await?;
             return Ok(found.as_ref().map_or(Value::Null, counts));
         }
         "cancel_workflow" => {
-            let task = task_id(&call.text("task"))?;
-            let reason = call.text("reason");
+            let task = task_id(&call.text("task")?)?;
+            let reason = call.text("reason")?;
             return Ok(Value::Bool(queue.cancel_workflow(&task, &reason).await?));
         }
         _ => {}
@@ -32,7 +32,7 @@ pub(super) async fn run(
     let reader = JobReader::open(queue).await?;
     match verb {
         "job" => {
-            let found = reader.job(&task_id(&call.text("task"))?).await?;
+            let found = reader.job(&task_id(&call.text("task")?)?).await?;
             Ok(found.map_or(Value::Null, |job| Value::Record(record(job))))
         }
         "jobs" => {
@@ -44,14 +44,14 @@ pub(super) async fn run(
 }
 
 pub(in crate::recipe) fn filter(call: &mut RecipeCall) -> Result<JobFilter, Error> {
-    let state = call.text("state");
-    let after = call.text("after");
+    let state = call.text("state")?;
+    let after = call.text("after")?;
     Ok(JobFilter {
         state: (!state.is_empty()).then(|| state.parse()).transpose()?,
-        names: call.strings("names"),
+        names: call.strings("names")?,
         after: (!after.is_empty()).then(|| task_id(&after)).transpose()?,
-        is_descending: call.boolean("newest_first"),
-        limit: call.u32("limit"),
+        is_descending: call.boolean("newest_first")?,
+        limit: call.u32("limit")?,
     })
 }
 
@@ -62,8 +62,8 @@ pub(in crate::recipe) fn counts(counts: &impl Serialize) -> Value {
 /// Waits for a report other than the one that the caller has seen. An App's stream of progress is a
 /// series of these calls, so it holds no handle and buffers nothing between them.
 async fn next_progress(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value, Error> {
-    let mut reports = queue.progress(&task_id(&call.text("task"))?);
-    let after = call.text("after");
+    let mut reports = queue.progress(&task_id(&call.text("task")?)?);
+    let after = call.text("after")?;
     while let Some(report) = reports.next().await {
         let TaskProgress { attempt, at_ms, data, .. } = report?;
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(&data);

@@ -62,19 +62,19 @@ impl Recipes {
         match verb {
             "relay" => self.start_relay(ticket, call),
             "relay_next" => {
-                let handle = call.handle();
-                let answer = call.text("answer");
+                let handle = call.handle()?;
+                let answer = call.text("answer")?;
                 let relay = self.find::<HostedRelay>(handle)?;
                 let query = relay.wait(handle, async |relay| relay.exchange(answer).await).await;
                 Ok(query.ok().flatten().map_or(Value::Null, Value::Task))
             }
-            _ => self.stop::<HostedRelay>(call.handle()).await,
+            _ => self.stop::<HostedRelay>(call.handle()?).await,
         }
     }
 
     fn start_relay(&self, ticket: u64, mut call: RecipeCall) -> Result<Value, Error> {
-        let queue = self.task_queue(&mut call);
-        let ids = call.strings("ids");
+        let queue = self.task_queue(&mut call)?;
+        let ids = call.strings("ids")?;
         if ids.len() > MAX_RELAYED_ROWS {
             let message = format!("ids has {} entries, the limit is {MAX_RELAYED_ROWS}", ids.len());
             return Err(Error::invalid_argument(message));
@@ -86,8 +86,8 @@ impl Recipes {
             drop(sender.send((query, asked)));
             answer.map(Result::unwrap_or_default).boxed()
         });
-        let relay = Relay::new((*queue).clone(), &call.text("table"), database)
-            .max_receipts(call.u32("max_receipts").into());
+        let relay = Relay::new((*queue).clone(), &call.text("table")?, database)
+            .max_receipts(call.u32("max_receipts")?.into());
         let work = if ids.is_empty() { relay.run().map(drop).boxed() } else { relay.run_once(ids) };
         let exchange = Mutex::new(Exchange { queries, asked: None });
         self.register(ticket, HostedRelay { task: self.runtime.spawn(work), exchange });
