@@ -121,7 +121,9 @@ pub type pinfold_log_fn = Option<
 /// (data or children), so a change causes one call. Only the newest watch ID stays valid. `destroy`
 /// still runs once for each read, so shared `user_data` needs a reference count, or no `destroy`.
 /// For the replaced watch, it runs when the new read completes. If that read is blocking and has
-/// the same `destroy`, it runs when the new watch ends instead.
+/// the same `destroy`, it runs when the new watch ends instead. A blocking read can also postpone
+/// the `destroy` calls of asynchronous reads that repeated the watcher just before it, if their
+/// replies have not been delivered yet.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct pinfold_watcher_t {
