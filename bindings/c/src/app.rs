@@ -318,7 +318,7 @@ fn arguments(args: *const pinfold_json_t) -> Result<Output<Value>, Failure> {
         return Ok(Value::Array(Vec::new()).into());
     }
     let args = registry::get::<Json>(args)?;
-    match args.inspect(|value| (!value.is_array()).then(|| kind(value).0)) {
+    match args.inspect(|value| (!value.is_array()).then(|| kind(value).description)) {
         Some(found) => Err(Failure::argument(format!("args is {found}, but must be an array"))),
         None => Ok(args.to_output()),
     }

@@ -229,17 +229,20 @@ pub extern "C" fn pinfold_attempt_check_args(
 }
 
 /// The description of a type of argument, and the test for it.
-type ArgumentType = (&'static str, fn(&Value) -> bool);
+struct ArgumentType {
+    name: &'static str,
+    fits: fn(&Value) -> bool,
+}
 
 fn argument_type(letter: char) -> Option<ArgumentType> {
     Some(match letter {
-        'i' => ("a 64-bit integer", Value::is_i64),
-        'n' => ("a number", Value::is_number),
-        's' => ("a string", Value::is_string),
-        'b' => ("a boolean", Value::is_boolean),
-        'a' => ("an array", Value::is_array),
-        'o' => ("an object", Value::is_object),
-        '*' => ("any value", |_| true),
+        'i' => ArgumentType { name: "a 64-bit integer", fits: Value::is_i64 },
+        'n' => ArgumentType { name: "a number", fits: Value::is_number },
+        's' => ArgumentType { name: "a string", fits: Value::is_string },
+        'b' => ArgumentType { name: "a boolean", fits: Value::is_boolean },
+        'a' => ArgumentType { name: "an array", fits: Value::is_array },
+        'o' => ArgumentType { name: "an object", fits: Value::is_object },
+        '*' => ArgumentType { name: "any value", fits: |_| true },
         _ => return None,
     })
 }
@@ -257,10 +260,11 @@ fn mismatch(given: &[Value], expected: &[ArgumentType], required: usize) -> Opti
     if count < required {
         return Some(format!("argument {} is missing", count + 1));
     }
-    given.iter().zip(expected).enumerate().find_map(|(index, (value, (name, fits)))| {
+    given.iter().zip(expected).enumerate().find_map(|(index, (value, expected))| {
+        let ArgumentType { name, fits } = expected;
         let is_omitted = index >= required && value.is_null();
         let describe =
-            || format!("argument {} is {}, but must be {name}", index + 1, kind(value).0);
+            || format!("argument {} is {}, but must be {name}", index + 1, kind(value).description);
         (!fits(value) && !is_omitted).then(describe)
     })
 }

@@ -235,10 +235,10 @@ pub extern "C" fn pinfold_client_poll(
 ) -> pinfold_status_t {
     guard(|| {
         let client = registry::get::<Client>(client)?;
-        let (delivered, failed) = client.poll(if max == 0 { usize::MAX } else { max })?;
+        let delivered = client.poll(if max == 0 { usize::MAX } else { max })?;
         if let Some(count) = count {
-            count.write(delivered);
+            count.write(delivered.count);
         }
-        failed.map_or(Ok(()), Err)
+        delivered.failure.map_or(Ok(()), Err)
     })
 }

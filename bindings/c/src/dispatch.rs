@@ -71,6 +71,14 @@ thread_local! {
     static KEEPS_SLOT: Cell<Option<bool>> = const { Cell::new(None) };
 }
 
+/// The outcome of delivering a batch of items.
+#[derive(Default)]
+pub(crate) struct Delivered {
+    pub(crate) count: usize,
+    /// The failure of the last callback that failed.
+    pub(crate) failure: Option<Failure>,
+}
+
 /// The state behind a `pinfold_client_t` handle.
 pub(crate) struct Client {
     pub(crate) glue: glue::Client,
@@ -125,6 +133,10 @@ fn is_delaying_loss() -> bool {
 
 fn is_loss(item: &Item) -> bool {
     matches!(item, Item::Recipe { event, .. } if event.kind.is_loss())
+}
+
+fn count_losses(items: &VecDeque<Item>) -> usize {
+    items.iter().filter(|item| is_loss(item)).count()
 }
 
 impl Client {
@@ -232,6 +244,7 @@ impl Client {
             }
             call.wait(Some(Duration::ZERO)).unwrap_or_else(|| call.give_up())
         });
+
         let code = result.as_ref().err().map(|error| error.code);
         // A session request stays in flight after a timeout, and its reply arrives through the
         // inbox later. A recipe operation is cancelled instead.
@@ -239,6 +252,7 @@ impl Client {
             self.complete(ticket, code);
             self.merge_replaced_watchers(ticket);
         }
+
         result.map_err(|error| {
             if !yields_to_loss || error.code != TIMEOUT {
                 return error.into();
@@ -289,6 +303,7 @@ impl Client {
         let listener = listener.filter(|_| self.glue.holds(watch));
         let result = listener.map_or(Ok(()), |listener| listener.call_with_state(state));
         lock(&self.tables).end_callback(self.is_polled);
+        // Ask for the next state only now, so that states do not pile up behind a slow callback.
         self.request_state(watch, None);
         result
     }
@@ -304,6 +319,8 @@ impl Client {
         {
             return;
         }
+
+        // Check for the callback and add the waiter under one lock, so that its end is not missed.
         let mut tables = lock(&self.tables);
         let running = tables.running();
         let has_thread = !self.is_polled;
@@ -319,8 +336,10 @@ impl Client {
         let ended = tables.add_waiter(id);
         drop(tables);
         if needs_barrier {
+            // This completion queues behind those last events, and its delivery opens the latch.
             self.glue.mark(id);
         }
+
         if !ended.wait(timeout) {
             let text = format!(
                 "a removed callback has not ended within {} ms, so its user_data is still in use; \
@@ -340,7 +359,7 @@ impl Client {
     /// Runs callbacks until the client is closed and its inbox is empty.
     fn deliver_until_closed(&self) {
         while self.glue.wait(None) {
-            if let (_, Some(failure)) = self.deliver(BATCH_SIZE, usize::MAX) {
+            if let Some(failure) = self.deliver(BATCH_SIZE, usize::MAX).failure {
                 failure.report();
             }
         }
@@ -349,13 +368,9 @@ impl Client {
     }
 
     /// Delivers a batch of up to `batch_size` items, and any losses that arrive meanwhile, up to a
-    /// total of `max`. Returns the number of items and the last callback failure, if any.
-    fn deliver(&self, batch_size: usize, max: usize) -> (usize, Option<Failure>) {
+    /// total of `max`.
+    fn deliver(&self, batch_size: usize, max: usize) -> Delivered {
         let mut items = VecDeque::from(self.glue.drain(batch_size));
-        let mut count = 0;
-        let mut urgent = 0;
-        let count_losses =
-            |items: &VecDeque<Item>| items.iter().filter(|item| is_loss(item)).count();
         let losses = Rc::new(Cell::new(count_losses(&items)));
         let active = ActiveClient {
             address: std::ptr::from_ref(self).addr(),
@@ -363,97 +378,133 @@ impl Client {
             drained_losses: losses.clone(),
         };
         ACTIVE_CLIENTS.with_borrow_mut(|clients| clients.push(active));
+
+        let mut delivered = Delivered::default();
         let mut last_flush = Instant::now();
-        let mut failed = None;
+        // The number of items at the front of the batch that `prepend_losses` has put there.
+        let mut urgent = 0;
         while let Some(item) = items.pop_front() {
+            // A loss stops counting before its callback runs. Otherwise, a blocking call in that
+            // callback would conclude that it delays a loss.
             losses.update(|count| count - usize::from(is_loss(&item)));
             // A failure in one callback must not prevent the remaining items from being delivered.
-            let is_event = matches!(item, Item::Watch { .. } | Item::Recipe { .. });
-            if let Err(failure) = catch_panic(|| self.deliver_item(item)) {
-                failed = Some(failure);
+            if let Err(failure) = self.deliver_item(item) {
+                delivered.failure = Some(failure);
             }
-            if is_event {
-                lock(&self.tables).end_callback(self.is_polled);
-            }
+            delivered.count += 1;
+
             if last_flush.elapsed() >= FLUSH_INTERVAL {
                 self.glue.end_turn();
                 last_flush = Instant::now();
             }
-            count += 1;
-            let room = max - count - items.len();
+
+            // Look for new losses only after the urgent items, which they would otherwise overtake.
             if urgent > 1 {
                 urgent -= 1;
             } else {
+                let room = max - delivered.count - items.len();
                 urgent = self.glue.prepend_losses(&mut items, room);
                 if urgent > 0 {
                     losses.set(count_losses(&items));
                 }
             }
         }
+
         ACTIVE_CLIENTS.with_borrow_mut(|clients| clients.pop());
         self.glue.end_turn();
-        (count, failed)
+        delivered
     }
 
+    /// Runs the callback for `item`. A panic is returned as a failure.
     fn deliver_item(&self, item: Item) -> Result<(), Failure> {
-        match item {
-            Item::Reply { ticket, result } => {
-                let request = lock(&self.tables).state_requests.remove(&ticket);
-                if let Some(request) = request {
-                    // After an error, the watch's last event reports the cause.
-                    return result.map_or(Ok(()), |state| self.deliver_state(request.watch, state));
-                }
-                let completion =
-                    self.complete(ticket, result.as_ref().err().map(|error| error.code));
-                self.destroy_replaced_watchers(ticket);
-                let Some(completion) = completion.filter(Completion::has_callback) else {
-                    return Ok(());
-                };
-                let reply = Reply::new(ticket, result.map_err(Failure::from));
-                with_reply_handle(reply, |handle| completion.call(handle))
-            }
-            Item::Watch { watch, event } => {
-                let watcher = lock(&self.tables).watcher(watch, event.kind.is_removal());
-                let result = watcher.as_ref().map_or(Ok(()), |watcher| watcher.call(watch, &event));
-                self.destroy_replaced_watchers(watch);
-                result
-            }
-            Item::Recipe { recipe, event } => {
-                let is_last = event.kind == RecipeEventKind::Ended;
-                let listener = lock(&self.tables).listener(recipe, is_last);
-                let is_revocation = event.kind == RecipeEventKind::Revoked;
-                // A callback can poll another client, so save the state of the outer callback.
-                let outer = KEEPS_SLOT.replace(is_revocation.then_some(false));
-                let details = (event.kind == RecipeEventKind::Assigned)
-                    .then(|| self.glue.task_details(recipe, &event.task, event.token))
-                    .flatten();
-                let result =
-                    listener.map_or(Ok(()), |listener| listener.call(recipe, &event, details));
-                if KEEPS_SLOT.replace(outer) == Some(false) {
-                    self.glue.free_slot(recipe, &event.task, event.token);
-                }
-                if let Err(failure) = &result
-                    && event.kind == RecipeEventKind::Assigned
-                {
-                    self.fail_task(recipe, &event, failure)?;
-                }
-                result
-            }
-            Item::State(state) => {
-                let handle = self.handle.get().copied().unwrap_or(0);
-                let on_state = lock(&self.on_state).clone();
-                let handle = without_provenance_mut(handle);
-                on_state.map_or(Ok(()), |on_state| on_state.call(handle, state as i32))
-            }
+        let is_event = matches!(item, Item::Watch { .. } | Item::Recipe { .. });
+        let result = catch_panic(|| match item {
+            Item::Reply { ticket, result } => self.deliver_reply(ticket, result),
+            Item::Watch { watch, event } => self.deliver_watch_event(watch, &event),
+            Item::Recipe { recipe, event } => self.deliver_recipe_event(recipe, &event),
+            Item::State(state) => self.deliver_session_state(state),
             Item::Closed => {
-                // Drop the callbacks after releasing the locks, because dropping them runs the
-                // application's destroy functions.
-                let tables = std::mem::take(&mut *lock(&self.tables));
-                let on_state = lock(&self.on_state).take();
-                drop((tables, on_state));
+                self.destroy_callbacks();
                 Ok(())
             }
+        });
+
+        // Our reference to the callback has been dropped by now, even after a panic. A thread that
+        // waits for its removal therefore wakes up after its `user_data` has been destroyed.
+        if is_event {
+            lock(&self.tables).end_callback(self.is_polled);
         }
+        result
+    }
+
+    fn deliver_reply(
+        &self,
+        ticket: u64,
+        result: Result<Value, glue::Error>,
+    ) -> Result<(), Failure> {
+        let request = lock(&self.tables).state_requests.remove(&ticket);
+        if let Some(request) = request {
+            // After an error, the watch's last event reports the cause.
+            return result.map_or(Ok(()), |state| self.deliver_state(request.watch, state));
+        }
+
+        // The tables must be updated even if the operation has no reply callback.
+        let completion = self.complete(ticket, result.as_ref().err().map(|error| error.code));
+        self.destroy_replaced_watchers(ticket);
+        let Some(completion) = completion.filter(Completion::has_callback) else {
+            return Ok(());
+        };
+        let reply = Reply::new(ticket, result.map_err(Failure::from));
+        with_reply_handle(reply, |handle| completion.call(handle))
+    }
+
+    fn deliver_watch_event(&self, watch: u64, event: &glue::WatchEvent) -> Result<(), Failure> {
+        let watcher = lock(&self.tables).watcher(watch, event.kind.is_removal());
+        let result = watcher.as_ref().map_or(Ok(()), |watcher| watcher.call(watch, event));
+        // An event can also replace a watch: a deletion calls a watcher only once, even if it
+        // watches both the data and the children.
+        self.destroy_replaced_watchers(watch);
+        result
+    }
+
+    fn deliver_recipe_event(&self, recipe: u64, event: &RecipeEvent) -> Result<(), Failure> {
+        let is_last = event.kind == RecipeEventKind::Ended;
+        let listener = lock(&self.tables).listener(recipe, is_last);
+
+        let is_revocation = event.kind == RecipeEventKind::Revoked;
+        // A callback can poll another client, so save the state of the outer callback.
+        let outer = KEEPS_SLOT.replace(is_revocation.then_some(false));
+        let details = (event.kind == RecipeEventKind::Assigned)
+            .then(|| self.glue.task_details(recipe, &event.task, event.token))
+            .flatten();
+        let result = listener.map_or(Ok(()), |listener| listener.call(recipe, event, details));
+
+        // A revoked task frees its slot, unless the callback has asked to keep it.
+        if KEEPS_SLOT.replace(outer) == Some(false) {
+            self.glue.free_slot(recipe, &event.task, event.token);
+        }
+        if let Err(failure) = &result
+            && event.kind == RecipeEventKind::Assigned
+        {
+            self.fail_task(recipe, event, failure)?;
+        }
+        result
+    }
+
+    fn deliver_session_state(&self, state: glue::SessionState) -> Result<(), Failure> {
+        let handle = self.handle.get().copied().unwrap_or(0);
+        let on_state = lock(&self.on_state).clone();
+        let handle = without_provenance_mut(handle);
+        on_state.map_or(Ok(()), |on_state| on_state.call(handle, state as i32))
+    }
+
+    fn destroy_callbacks(&self) {
+        // Drop the callbacks after releasing the locks, because dropping them runs the
+        // application's destroy functions.
+        let tables = std::mem::take(&mut *lock(&self.tables));
+        let on_state = lock(&self.on_state).take();
+        drop(tables);
+        drop(on_state);
     }
 
     /// Fails the current attempt at a task.
@@ -474,9 +525,8 @@ impl Client {
         Ok(())
     }
 
-    /// Delivers up to `max` items on the calling thread in poll mode. Returns the number of items
-    /// and the last callback failure, if any.
-    pub(crate) fn poll(&self, max: usize) -> Result<(usize, Option<Failure>), Failure> {
+    /// Delivers up to `max` items on the calling thread in poll mode.
+    pub(crate) fn poll(&self, max: usize) -> Result<Delivered, Failure> {
         self.require_poll_mode()?;
         if self.is_in_callback() {
             let text = "cannot poll a client from one of its own callbacks";
@@ -485,6 +535,7 @@ impl Client {
         flush_batches();
         let delivery = lock(&self.delivery);
         let delivered = self.deliver(max, max);
+        // Unlock first. A `free` that could not take the lock has left the drain to this thread.
         drop(delivery);
         self.drain_if_freed();
         Ok(delivered)

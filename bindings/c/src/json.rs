@@ -73,9 +73,13 @@ impl Document {
         exact.into_iter().chain(below).map(relative).collect()
     }
 
-    fn insert(&mut self, pointer: &str, (value, outputs): Fragment) -> Result<(), Failure> {
+    fn insert(&mut self, pointer: &str, fragment: Fragment) -> Result<(), Failure> {
+        let Fragment { value, outputs } = fragment;
         let (target, pointer) = resolve_mut(&mut self.value, pointer)?;
         *target = value;
+
+        // The new value replaces the outputs at and below it. An output above it is replaced too,
+        // because its placeholder has become a container.
         if !self.outputs.is_empty() {
             let below =
                 self.outputs_below(&pointer).into_iter().map(|(at, _)| pointer.clone() + &at);
@@ -85,6 +89,7 @@ impl Document {
             }
         }
         self.outputs.extend(outputs.into_iter().map(|(at, job)| (pointer.clone() + &at, job)));
+
         self.texts.clear();
         self.keys.clear();
         self.encoded.clear();
@@ -93,7 +98,11 @@ impl Document {
 }
 
 /// A value, and the outputs in it.
-type Fragment = (Value, Vec<(String, app::Job<Value>)>);
+struct Fragment {
+    value: Value,
+    /// The jobs, by their JSON pointers relative to `value`.
+    outputs: Vec<(String, app::Job<Value>)>,
+}
 
 impl Json {
     pub(crate) fn new(value: Value, audited: Option<Access>) -> Arc<Json> {
@@ -168,16 +177,22 @@ impl Json {
     }
 }
 
-/// Returns the type of `value`, both as a description for error messages and as a `PINFOLD_JSON_*`
-/// constant.
-pub(crate) fn kind(value: &Value) -> (&'static str, i32) {
+/// The type of a JSON value.
+pub(crate) struct JsonKind {
+    /// The name of the type in error messages.
+    pub(crate) description: &'static str,
+    /// The `PINFOLD_JSON_*` constant.
+    code: i32,
+}
+
+pub(crate) fn kind(value: &Value) -> JsonKind {
     match value {
-        Value::Null => ("null", 1),
-        Value::Bool(_) => ("a boolean", 2),
-        Value::Number(_) => ("a number", 3),
-        Value::String(_) => ("a string", 4),
-        Value::Array(_) => ("an array", 5),
-        Value::Object(_) => ("an object", 6),
+        Value::Null => JsonKind { description: "null", code: 1 },
+        Value::Bool(_) => JsonKind { description: "a boolean", code: 2 },
+        Value::Number(_) => JsonKind { description: "a number", code: 3 },
+        Value::String(_) => JsonKind { description: "a string", code: 4 },
+        Value::Array(_) => JsonKind { description: "an array", code: 5 },
+        Value::Object(_) => JsonKind { description: "an object", code: 6 },
     }
 }
 
@@ -215,7 +230,7 @@ fn find<'a, T>(
         return Err(Failure::argument(format!("there is no value at {pointer:?}")));
     };
     convert(value).ok_or_else(|| {
-        let found = kind(value).0;
+        let found = kind(value).description;
         Failure::argument(format!("expected {expected} at {pointer:?}, found {found}"))
     })
 }
@@ -275,7 +290,7 @@ fn resolve_mut<'a>(root: &'a mut Value, pointer: &str) -> Result<(&'a mut Value,
         if value.is_null() {
             *value = if name == "-" { Value::Array(Vec::new()) } else { Map::new().into() };
         }
-        let found = kind(value).0;
+        let found = kind(value).description;
         resolved.push('/');
         resolved.push_str(&match value {
             Value::Array(items) if name == "-" => items.len().to_string(),
@@ -306,7 +321,7 @@ fn set(
     pointer: CText,
     value: impl FnOnce() -> Result<Value, Failure>,
 ) -> pinfold_status_t {
-    set_fragment(json, pointer, || Ok((value()?, Vec::new())))
+    set_fragment(json, pointer, || Ok(Fragment { value: value()?, outputs: Vec::new() }))
 }
 
 fn set_fragment(
@@ -362,7 +377,7 @@ pub extern "C" fn pinfold_json_kind(json: *const pinfold_json_t, pointer: CText)
     let kind = || {
         let json = registry::get::<Json>(json)?;
         let pointer = pointer.required("pointer")?;
-        Ok(json.inspect(|root| root.pointer(&pointer).map_or(0, |value| kind(value).1)))
+        Ok(json.inspect(|root| root.pointer(&pointer).map_or(0, |value| kind(value).code)))
     };
     catch_panic(kind).unwrap_or(0)
 }
@@ -591,7 +606,7 @@ pub extern "C" fn pinfold_json_set_copy(
         if pointer.required("pointer")?.matches('/').count() + depth(&value) > MAX_DEPTH {
             return Err(Failure::argument(format!("the copy is deeper than {MAX_DEPTH} levels")));
         }
-        Ok((value, outputs))
+        Ok(Fragment { value, outputs })
     })
 }
 
@@ -607,7 +622,8 @@ pub extern "C" fn pinfold_json_set_output(
     job: *const pinfold_job_t,
 ) -> pinfold_status_t {
     set_fragment(json, pointer, || {
-        Ok((Value::Null, vec![(String::new(), registry::get::<Job>(job)?.job.clone())]))
+        let job = registry::get::<Job>(job)?.job.clone();
+        Ok(Fragment { value: Value::Null, outputs: vec![(String::new(), job)] })
     })
 }
 

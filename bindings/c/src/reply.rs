@@ -19,6 +19,12 @@ use std::mem::MaybeUninit;
 use std::ptr::{self, without_provenance};
 use std::sync::Arc;
 
+/// An identity with which a session has authenticated.
+struct Identity {
+    scheme: CString,
+    user: CString,
+}
+
 /// The state behind a `pinfold_reply_t` handle, with all strings converted for use from C.
 #[derive(Default)]
 pub(crate) struct Reply {
@@ -32,8 +38,8 @@ pub(crate) struct Reply {
     acl: Vec<AclEntry>,
     pub(crate) results: Vec<PartResult>,
     count: Option<i32>,
-    /// The session's identities, as `(scheme, user)` pairs.
-    identities: Vec<(CString, CString)>,
+    /// The session's identities.
+    identities: Vec<Identity>,
     recipe: u64,
     token: i64,
     task: Option<CString>,
@@ -120,7 +126,10 @@ impl Reply {
             Value::Paths(paths) => self.paths = paths.iter().map(|path| c_string(path)).collect(),
             Value::Count(count) => self.count = Some(count),
             Value::Identities(identities) => {
-                let identity = |info: &ClientInfo| (c_string(&info.scheme), c_string(&info.user));
+                let identity = |info: &ClientInfo| Identity {
+                    scheme: c_string(&info.scheme),
+                    user: c_string(&info.user),
+                };
                 self.identities = identities.iter().map(identity).collect();
             }
             recipe => self.fill_from_recipe(recipe),
@@ -416,7 +425,7 @@ pub extern "C" fn pinfold_reply_identity_scheme(
     index: usize,
 ) -> *const c_char {
     field(reply, ptr::null(), |reply| {
-        pointer(reply.identities.get(index).map(|identity| &identity.0))
+        pointer(reply.identities.get(index).map(|identity| &identity.scheme))
     })
 }
 
@@ -428,7 +437,7 @@ pub extern "C" fn pinfold_reply_identity_user(
     index: usize,
 ) -> *const c_char {
     field(reply, ptr::null(), |reply| {
-        pointer(reply.identities.get(index).map(|identity| &identity.1))
+        pointer(reply.identities.get(index).map(|identity| &identity.user))
     })
 }
 

@@ -481,9 +481,12 @@ impl Client {
         self.0.recipes.requeue_undelivered();
         let inner = self.0.clone();
         self.0.runtime.spawn(async move {
+            // The recipes need the session to release what they hold.
             inner.recipes.shutdown(NOTICE_TIMEOUT).await;
             // Ignore errors. They mean that the session has already ended.
             let _ = inner.session.close().await;
+
+            // The inbox discards everything after `Closed`, so wait for the session's last item.
             let mut ended = inner.ended.clone();
             let _ = ended.wait_for(|ended| *ended).await;
             inner.inbox.push(Item::Closed);

@@ -79,6 +79,11 @@ impl Queue {
         !self.woken && !self.items.is_empty()
     }
 
+    /// Counts the consecutive items at the front that match `predicate`, up to `max`.
+    fn count_leading(&self, max: usize, predicate: impl Fn(&Item) -> bool) -> usize {
+        self.items.iter().take(max).take_while(|item| predicate(item)).count()
+    }
+
     /// Moves new losses to the front, after the losses that are already there.
     fn promote_losses(&mut self) {
         if !self.lost_recipes.is_empty() {
@@ -105,6 +110,7 @@ fn recipe_of(item: &Item) -> Option<u64> {
 /// Moves the items of `recipes` to the front without changing their order, and counts them.
 fn promote(items: &mut [Item], recipes: &FxHashSet<u64>) -> usize {
     let is_urgent = |item: &Item| recipe_of(item).is_some_and(|recipe| recipes.contains(&recipe));
+    // The sort must be stable, because both groups keep their order.
     items.sort_by_key(|item| !is_urgent(item));
     items.partition_point(is_urgent)
 }
@@ -119,6 +125,8 @@ impl Inbox {
     /// Queues an event that tells the application to stop its work, ahead of other items.
     pub(crate) fn push_loss(&self, recipe: u64, event: RecipeEvent) {
         let mut queue = lock(&self.queue);
+        // Record the loss and append its event under one lock. A drain in between would promote the
+        // recipe without the event, which would then wait behind all other items.
         if !queue.closed {
             queue.lost_recipes.insert(recipe);
             self.has_losses.store(true, Ordering::Release);
@@ -208,6 +216,8 @@ impl Inbox {
         if let Some(fd) = &queue.fd {
             fd.set();
         }
+
+        // The waker is the binding's code, so it must not run while the queue is locked.
         let waker = queue.waker.clone();
         drop(queue);
         if let Some(waker) = waker {
@@ -255,6 +265,8 @@ impl Inbox {
     }
 
     /// Returns a future that completes the next time the binding drains the queue.
+    ///
+    /// Call this before checking the awaited condition, so that a drain in between is not missed.
     pub(crate) fn drained(&self) -> impl Future<Output = ()> {
         self.drained.notified()
     }
@@ -314,15 +326,12 @@ impl Inbox {
         self.liveness.record_activity();
         self.take(|queue| {
             queue.probed = false;
-            let leading = |limit, are_tasks| {
-                queue.items.iter().take(limit).take_while(|item| is_task(item) == are_tasks).count()
-            };
-            let tasks = leading(max.min(max_tasks), true);
-            let count = if tasks > 0 { tasks } else { leading(max, false) };
-            if tasks == 0 {
-                queue.responses += 1;
+            let tasks = queue.count_leading(max.min(max_tasks), is_task);
+            if tasks > 0 {
+                return tasks;
             }
-            count
+            queue.responses += 1;
+            queue.count_leading(max, |item| !is_task(item))
         })
     }
 
@@ -333,6 +342,9 @@ impl Inbox {
             return 0;
         }
         let losses = self.take(|queue| queue.urgent.min(max));
+
+        // The batch may hold earlier items of the same recipes. Appending the losses before the
+        // promotion keeps them behind those items.
         let recipes = losses.iter().filter_map(recipe_of).collect();
         batch.extend(losses);
         promote(batch.make_contiguous(), &recipes)
@@ -346,6 +358,9 @@ impl Inbox {
         queue.urgent = queue.urgent.saturating_sub(count);
         self.has_losses.store(queue.urgent > 0, Ordering::Release);
         let items = Inbox::split_off(queue, count);
+
+        // Lower the counters before the notification, because `wait_for_room` reads them when it
+        // wakes up.
         for (unread, weight) in items.iter().filter_map(|item| self.counter_and_weight(item)) {
             unread.fetch_sub(weight, Ordering::Relaxed);
         }
@@ -353,6 +368,8 @@ impl Inbox {
         items
     }
 
+    /// Removes the first `count` items and unlocks the queue. Only emptying the queue clears
+    /// `woken`, so a binding that has been woken must keep draining until then.
     fn split_off(mut queue: MutexGuard<'_, Queue>, count: usize) -> Vec<Item> {
         if count == queue.items.len() {
             // We only need to reset the fd if we have signaled it. The fd is not signaled if the
@@ -366,6 +383,7 @@ impl Inbox {
             let next = VecDeque::with_capacity(count);
             return std::mem::replace(&mut queue.items, next).into();
         }
+
         // An edge-triggered event loop only reports the fd again after another write.
         if let Some(fd) = queue.fd.as_ref().filter(|_| queue.woken) {
             fd.set();

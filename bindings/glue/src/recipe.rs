@@ -95,12 +95,17 @@ pub(crate) struct Recipes {
     /// The task that runs the operations. It exits when the channel is closed and the last
     /// operation has completed.
     executor: Mutex<Option<JoinHandle<()>>>,
-    /// The recipes that most recently lost their resource. Each entry holds the recipe's handle and
-    /// the reason for the loss.
-    lost: Mutex<VecDeque<(u64, String)>>,
+    /// The recipes that most recently lost their resource. The newest comes first.
+    lost: Mutex<VecDeque<LostRecipe>>,
     /// Whether we return taken items to their queues. If this flag is set, the binding does not
     /// receive the items that operations take.
     is_requeuing: Mutex<bool>,
+}
+
+/// A recipe that has lost its resource.
+struct LostRecipe {
+    handle: u64,
+    reason: String,
 }
 
 /// The controls of an operation that has not completed.
@@ -192,6 +197,7 @@ impl Recipes {
         let is_completion = call.operation().name == "locking_queue_complete";
         let grace = if is_completion { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
         let mut work = self.clone().run_catching_panics(ticket, call).boxed();
+
         // A handler may report progress in a tight loop. Most of those reports only replace a value
         // in memory, which is far cheaper on this thread than a round trip to the I/O thread.
         if is_progress && !crate::runtime::is_thread_exiting() {
@@ -203,6 +209,8 @@ impl Recipes {
                 return Ok(());
             }
         }
+
+        // Register the operation before the executor can complete it and remove the entry.
         let (cancel, cancelled) = oneshot::channel();
         lock(&self.pending).insert(ticket, Pending { cancel: Some(cancel), is_abandoned: false });
         let ops = lock(&self.ops);
@@ -319,6 +327,7 @@ impl Recipes {
     ///
     /// The application has up to `notice` to learn that a hold has ended before it is released.
     pub(crate) async fn shutdown(&self, notice: Duration) {
+        // Operations end first, because one that is still pending could start another recipe.
         self.closing.send_replace(true);
         lock(&self.ops).take();
         let executor = lock(&self.executor).take();
@@ -326,33 +335,42 @@ impl Recipes {
             // Operations catch their own panics, so there is no error to handle.
             let _ = executor.await;
         }
+
         // An aborted `take` operation may have just removed an item from its queue. Only this
         // session can put the item back, so we keep the session open until the item is back.
         let queues = self.queues.all();
         let settled = join_all(queues.iter().map(|queue| queue.settled()));
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, settled).await;
+
         let running: Vec<_> = lock(&self.running).drain().collect();
-        let ends = running.into_iter().map(|(recipe, running)| async move {
-            let is_hold = running.is_hold();
-            if is_hold {
-                running.stop_events().await;
-                self.inbox.push_loss(recipe, RecipeEvent::of(RecipeEventKind::Ended));
-                let _ = tokio::time::timeout(notice, self.inbox.wait_for_loss_delivery()).await;
-            }
-            // Report the recipe as ended even after a failure or timeout. Closing the session
-            // cleans up whatever is left.
-            let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
-            if is_hold {
-                self.services.record_end(recipe);
-            } else {
-                self.emit_ended(recipe, None);
-            }
-        });
+        let ends = running
+            .into_iter()
+            .map(|(recipe, running)| self.end_at_shutdown(recipe, running, notice));
         // An aborted `claim` operation may also have taken a task that only this session can return
         // without using an attempt.
         let task_queues = self.task_queues.all();
         let returns = join_all(task_queues.iter().map(|queue| queue.settled()));
         let _ = tokio::join!(join_all(ends), tokio::time::timeout(SHUTDOWN_TIMEOUT, returns));
+    }
+
+    /// Ends a recipe of a closing client. A hold reports its end before it is released, so that the
+    /// application can stop its work before another client takes over.
+    async fn end_at_shutdown(&self, recipe: u64, running: Box<dyn AnyRunning>, notice: Duration) {
+        let is_hold = running.is_hold();
+        if is_hold {
+            running.stop_events().await;
+            self.inbox.push_loss(recipe, RecipeEvent::of(RecipeEventKind::Ended));
+            let _ = tokio::time::timeout(notice, self.inbox.wait_for_loss_delivery()).await;
+        }
+
+        // Report the recipe as ended even after a failure or timeout. Closing the session
+        // cleans up whatever is left.
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
+        if is_hold {
+            self.services.record_end(recipe);
+        } else {
+            self.emit_ended(recipe, None);
+        }
     }
 
     async fn run_catching_panics(
@@ -417,8 +435,8 @@ impl Recipes {
     /// `CLAIM_LOST` instead, because the caller might not have received the loss event yet.
     fn missing_handle_error(&self, recipe: u64, description: &str) -> Error {
         let lost = lock(&self.lost);
-        match lost.iter().find(|(handle, _)| *handle == recipe) {
-            Some((_, reason)) => Error::new(code::CLAIM_LOST, reason.clone()),
+        match lost.iter().find(|entry| entry.handle == recipe) {
+            Some(LostRecipe { reason, .. }) => Error::new(code::CLAIM_LOST, reason.clone()),
             None => Error::invalid_handle(recipe, description),
         }
     }
@@ -448,8 +466,9 @@ impl Recipes {
             return release.await;
         }
         let mut lost = lock(&self.lost);
-        match lost.iter().position(|(handle, _)| *handle == recipe).and_then(|at| lost.remove(at)) {
-            Some((_, reason)) => Err(Error::new(code::CLAIM_LOST, reason)),
+        let index = lost.iter().position(|entry| entry.handle == recipe);
+        match index.and_then(|index| lost.remove(index)) {
+            Some(LostRecipe { reason, .. }) => Err(Error::new(code::CLAIM_LOST, reason)),
             None => Ok(Value::Done),
         }
     }
@@ -517,7 +536,7 @@ impl Recipes {
         if let Some(reason) = loss {
             let mut lost = lock(&self.lost);
             lost.truncate(MAX_LOST_RECIPES - 1);
-            lost.push_front((recipe, reason));
+            lost.push_front(LostRecipe { handle: recipe, reason });
         }
         let Some(running) = lock(&self.running).remove(&recipe) else { return };
         let runtime = self.runtime.clone();

@@ -26,20 +26,12 @@ mod in_flight;
 mod version_detection;
 mod writable_server;
 
-use backoff::Backoff;
+use backoff::{Backoff, ReconnectBudget, STABLE_AFTER};
 use connection::{Connection, Disconnect};
 use failure_log::FailureLog;
 use handshake::Attempt;
+use in_flight::PendingRequest;
 use version_detection::VersionCache;
-
-/// The age at which a connection counts as healthy, even if it has not completed any request.
-///
-/// If a connection is lost before it becomes healthy, we treat the loss as a failed connection
-/// attempt. The backoff is not reset in that case.
-const STABLE_AFTER: Duration = Duration::from_secs(1);
-/// The number of consecutive reconnections that are allowed to skip the backoff delay. Beyond this
-/// limit, the client skips the delay at most once per [`STABLE_AFTER`].
-const RECONNECT_BURST: u32 = 30;
 
 /// The maximum time that a closing client waits for a connection attempt to finish.
 ///
@@ -120,6 +112,9 @@ impl Session {
                 state => state,
             };
             self.log_end(state);
+
+            // Create the successor first, so that a caller that reacts to the expiry reaches the
+            // new session. The calls that `end` moves there go ahead of any newer ones.
             let next = self.successor(state);
             self.end(state, next.as_ref());
             match next {
@@ -155,20 +150,24 @@ impl Session {
         chain.renew(&self.shared)
     }
 
+    /// Ends the session in `state`. The calls and watches that outlive it move to `next`.
     fn end(&mut self, state: SessionState, next: Option<&Arc<Shared>>) {
-        let (closes, calls): (Vec<_>, Vec<_>) =
-            (self.shared.queue.end(self.end_error(state)).into_iter())
-                .partition(|call| call.request == Request::Close);
-        self.close_waiters.extend(closes.into_iter().map(|call| call.completion));
-        // A call that is bound to this session may rely on its ephemeral nodes, or create one that
-        // the caller would not recognise in the next session.
         let moves_all = self.shared.config.is_planted("move-bound-calls");
-        let (moved, failed): (Vec<_>, Vec<_>) = (calls.into_iter())
-            .partition(|call| next.is_some() && (call.outlives_session || moves_all));
-        for call in failed {
-            let error = call.add_path(self.end_error(state));
-            self.shared.complete(call.completion, Err(error));
+        let mut moved = Vec::new();
+        // The queue rejects new calls from here on, so none can be left without a result.
+        for call in self.shared.queue.end(self.end_error(state)) {
+            if call.request == Request::Close {
+                self.close_waiters.push(call.completion);
+            } else if next.is_some() && (call.outlives_session || moves_all) {
+                moved.push(call);
+            } else {
+                // A call that is bound to this session may rely on its ephemeral nodes, or create
+                // one that the caller would not recognise in the next session.
+                let error = call.add_path(self.end_error(state));
+                self.shared.complete(call.completion, Err(error));
+            }
         }
+
         match next {
             Some(next) => {
                 next.queue.take_over(moved);
@@ -176,6 +175,8 @@ impl Session {
             }
             None => self.watches.clear(),
         }
+
+        // A close completes last, so that its caller sees every other result and the final state.
         self.shared.set_state(state);
         for waiter in self.close_waiters.drain(..) {
             self.shared.complete(waiter, Ok(Response::Done));
@@ -193,6 +194,7 @@ impl Session {
         }
         next.publish_state(SessionState::Connecting);
         next.flush();
+
         let mut session = Session::new(next, self.chain.clone());
         std::mem::swap(&mut session.watches, &mut self.watches);
         session.versions = std::mem::take(&mut self.versions);
@@ -205,7 +207,7 @@ impl Session {
     async fn connect_loop(&mut self) -> SessionState {
         let mut backoff = Backoff::new(self.shared.config.hosts.addresses.len());
         let mut lost_at = None;
-        let mut burst_until = Instant::now();
+        let mut budget = ReconnectBudget::new();
         self.record_contact(self.last_acked_at);
         loop {
             let Some(attempt) = self.run_unless_ended(CLOSE_GRACE, Session::attempt).await else {
@@ -224,44 +226,22 @@ impl Session {
                     self.log_connected(lost_at.take());
                     let mut connection =
                         Connection::new(stream, input, server_version, self.chain.clone());
-                    let disconnect = self.serve_preferring_writable(&mut connection).await;
-                    connection.is_active = false;
-                    match disconnect {
-                        Disconnect::Closed => {
-                            self.fail_in_flight(&mut connection, Some(SessionState::Closed));
-                            return SessionState::Closed;
-                        }
-                        Disconnect::AuthFailed(reason) => {
-                            self.auth_failure = reason;
-                            return self.auth_failed(&mut connection);
-                        }
-                        Disconnect::Broken(reason) => {
-                            tracing::warn!("lost the connection to {}: {reason}", self.address);
-                            self.shared.last_failure.set(reason);
-                            self.suspend(&mut connection);
-                            lost_at = Some(connected_at.max(self.last_acked_at));
-                        }
+                    if let Some(state) = self.run_connection(&mut connection).await {
+                        return state;
                     }
-                    if self.shared.queue.is_closing() {
-                        // Don't reconnect just to close the session. It will time out on the
-                        // server.
-                        return SessionState::Closed;
-                    }
+                    lost_at = Some(connected_at.max(self.last_acked_at));
+
+                    // After a healthy connection, a server is probably available, so reconnect
+                    // without a delay.
                     let was_healthy =
                         connection.has_response || connected_at.elapsed() >= STABLE_AFTER;
-                    let now = Instant::now();
-                    let next = burst_until.max(now) + STABLE_AFTER;
-                    // Limit the rate of immediate reconnections, because one of the session's own
-                    // requests may be causing the disconnects.
-                    if was_healthy && next <= now + STABLE_AFTER * RECONNECT_BURST {
-                        // The lost connection was healthy, so a server is probably available.
-                        // Reconnect without a delay.
-                        burst_until = next;
+                    if was_healthy && budget.try_spend() {
                         backoff.reset();
                         continue;
                     }
                 }
             }
+
             let pause = backoff.next(|bound| self.shared.config.random(bound));
             let delay = async move |_: &mut Session| sleep(pause).await;
             let waited = self.run_unless_ended(Duration::ZERO, delay).await;
@@ -269,6 +249,37 @@ impl Session {
                 return self.interrupted_state();
             }
         }
+    }
+
+    /// Serves a connection until it ends, and resolves the requests that were in flight. Returns
+    /// the session's final state, or `None` if the session should reconnect.
+    async fn run_connection(&mut self, connection: &mut Connection) -> Option<SessionState> {
+        let disconnect = self.serve_preferring_writable(connection).await;
+        // Dropping a connection that is still active would prepare a request to close the session.
+        connection.is_active = false;
+
+        let final_state = match disconnect {
+            Disconnect::Closed => Some(SessionState::Closed),
+            Disconnect::AuthFailed(reason) => {
+                self.auth_failure = reason;
+                Some(SessionState::AuthFailed)
+            }
+            Disconnect::Broken(reason) => {
+                tracing::warn!("lost the connection to {}: {reason}", self.address);
+                self.shared.last_failure.set(reason);
+                // Change the state first, so that a caller that receives `CONNECTION_LOSS` does not
+                // still see the lost connection as connected.
+                self.shared.set_state(SessionState::Suspended);
+                None
+            }
+        };
+        self.fail_in_flight(connection, final_state);
+
+        // Don't reconnect just to close the session. It will time out on the server.
+        if final_state.is_none() && self.shared.queue.is_closing() {
+            return Some(SessionState::Closed);
+        }
+        final_state
     }
 
     fn log_connected(&self, lost_at: Option<Instant>) {
@@ -346,23 +357,12 @@ impl Session {
         }
     }
 
-    /// Marks the session as suspended, and fails or requeues the requests that were in flight.
-    fn suspend(&mut self, connection: &mut Connection) {
-        self.shared.set_state(SessionState::Suspended);
-        self.fail_in_flight(connection, None);
-    }
-
     /// Returns the error for calls on a session that ended in `state`.
     fn end_error(&self, state: SessionState) -> Error {
         match (state, &self.auth_failure) {
             (SessionState::AuthFailed, Some(reason)) => Error::new(ErrorCode::AuthFailed, reason),
             _ => Error::session_ended(state),
         }
-    }
-
-    fn auth_failed(&mut self, connection: &mut Connection) -> SessionState {
-        self.fail_in_flight(connection, Some(SessionState::AuthFailed));
-        SessionState::AuthFailed
     }
 
     /// Resolves all requests that were in flight when a connection ended.
@@ -374,23 +374,27 @@ impl Session {
         // Don't retry reads if an `AddAuth` request was lost with the connection. A retried read
         // would run without those credentials and could return a different result.
         let lost_credentials = !connection.auths.is_empty();
-        for (_, _, completion) in connection.auths.drain(..) {
+        for auth in connection.auths.drain(..) {
             let error = match state {
                 Some(state) => self.end_error(state),
                 None => Error::protocol(ErrorCode::ConnectionLoss),
             };
-            self.shared.complete(completion, Err(error));
+            self.shared.complete(auth.completion, Err(error));
         }
+
         // A retried read must not see the effect of a write that was submitted later. To ensure
         // this, we find the last write that might have been applied. Only the reads that follow
         // this write are retried.
         let written = connection.written;
-        let mut retries = Vec::new();
         let last_write =
             connection.in_flight.iter().rposition(|pending| pending.may_have_written(written));
         let first_retry = last_write.map_or(0, |index| index + 1);
-        let all = connection.in_flight.drain(..).chain(connection.loading_watch.take());
-        for (index, mut pending) in all.enumerate() {
+
+        let mut retries = Vec::new();
+        // No call is sent while an emulated watch loads, so its request is the most recent one.
+        let requests = connection.in_flight.drain(..).chain(connection.loading_watch.take());
+        for (index, pending) in requests.enumerate() {
+            // A probe has no caller, and the next connection starts its own emulation.
             if pending.probe.is_some() {
                 continue;
             }
@@ -398,32 +402,52 @@ impl Session {
                 self.close_waiters.push(pending.completion);
                 continue;
             }
-            let watch = pending.watch.as_ref().map(|(_, _, target)| target.key());
-            // The application may have dropped the watch while the request was in flight.
-            let is_wanted = watch.is_none_or(|key| self.watches.cancel(key));
-            if let (Some(removal), None) = (&pending.removal, state) {
-                // The server already dropped this session's watches when the connection ended. To
-                // complete the removal, we only need to keep the client from restoring the removed
-                // watches.
-                pending.local = Some(if self.remove(removal) {
-                    Ok(Response::Done)
-                } else {
-                    Err(pending.add_path(Error::protocol(ErrorCode::NoWatcher)))
-                });
-            }
+
+            // An unconfirmed watch is always cancelled, because a retry adds it again. The
+            // application may also have dropped it while the request was in flight.
+            let is_wanted = match &pending.watch {
+                Some(watch) => self.watches.cancel(watch.target.key()),
+                None => true,
+            };
             let can_retry = state.is_none() && !lost_credentials && index >= first_retry;
             if can_retry && is_wanted && pending.is_retryable() {
                 retries.extend(pending.into_call());
-                continue;
+            } else {
+                self.complete_unanswered(pending, state, written);
             }
-            let result = pending.local.take().unwrap_or_else(|| match state {
-                Some(state) => Err(pending.add_path(self.end_error(state))),
-                None => Err(pending.connection_loss_error(written)),
-            });
-            self.shared.complete(pending.completion, result);
         }
+
+        // The retries were submitted before any call that is still queued, so they go first.
         self.shared.queue.put_back(retries);
         self.shared.flush();
+    }
+
+    /// Completes a request that will receive no response and is not retried. `written` is the
+    /// number of bytes that its connection has sent.
+    fn complete_unanswered(
+        &mut self,
+        mut pending: PendingRequest,
+        final_state: Option<SessionState>,
+        written: u64,
+    ) {
+        let result = if final_state.is_none()
+            && let Some(removal) = &pending.removal
+        {
+            // The server already dropped this session's watches when the connection ended. To
+            // complete the removal, we only need to keep the client from restoring them.
+            if self.remove(removal) {
+                Ok(Response::Done)
+            } else {
+                Err(pending.add_path(Error::protocol(ErrorCode::NoWatcher)))
+            }
+        } else if let Some(result) = pending.local.take() {
+            result
+        } else if let Some(state) = final_state {
+            Err(pending.add_path(self.end_error(state)))
+        } else {
+            Err(pending.connection_loss_error(written))
+        };
+        self.shared.complete(pending.completion, result);
     }
 
     fn xid(&mut self) -> i32 {

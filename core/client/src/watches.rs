@@ -319,6 +319,7 @@ impl Watches {
             EventType::NodeChildrenChanged => &[WatchKind::Child],
             EventType::None => &[],
         };
+
         let mut fired = Vec::new();
         for kind in one_shot {
             fired.extend(self.table(*kind).remove(server_path).unwrap_or_default());
@@ -373,6 +374,7 @@ impl Watches {
         // Dropping a receiver queues a removal request, but that request might still be unsent or
         // might have been lost with the connection.
         self.end_matching(Target::is_dropped);
+
         let mut batches = Vec::new();
         let empty = || SetWatches2 { relative_zxid, ..SetWatches2::default() };
         let mut batch = empty();
@@ -386,6 +388,7 @@ impl Watches {
                     batches.push(std::mem::replace(&mut batch, empty()));
                     size = 0;
                 }
+                // Each path is preceded by its length.
                 size += path.len() + 4;
                 match kind {
                     WatchKind::Data => batch.data.push(path.to_string()),

@@ -160,6 +160,20 @@ fn options_class<'a>(
     let _ = writeln!(out, "        )\n}}");
 }
 
+/// How Kotlin reads a result or a field.
+struct Reader {
+    /// The Kotlin type.
+    kind: String,
+    /// The expression that converts the native value `it`.
+    conversion: String,
+}
+
+impl Reader {
+    fn new(kind: impl Into<String>, conversion: impl Into<String>) -> Reader {
+        Reader { kind: kind.into(), conversion: conversion.into() }
+    }
+}
+
 /// The Kotlin representation of an argument or option.
 struct KotlinParameter {
     /// The name in camel case, without the `_ms` suffix.

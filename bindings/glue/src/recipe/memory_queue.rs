@@ -163,8 +163,8 @@ fn run_on_task(
             optional(queue.last_progress(task).map(|report| progress_event(report).into()))
         }
         "task_queue_result" => {
-            let finished = queue.result(task).ok_or_else(|| unfinished(queue, task))?;
-            return result(&call.text("root")?, finished);
+            let (done, cause) = queue.result(task).ok_or_else(|| unfinished(queue, task))?;
+            return result(&call.text("root")?, done, cause);
         }
         "task_queue_next_progress" => {
             return queue.result(task).map(|_| Value::Null).ok_or_else(|| unfinished(queue, task));

@@ -50,7 +50,11 @@ impl Recipes {
         }
         let node = self.find::<PersistentNode>(recipe)?;
         match verb {
-            "now" => Ok(node.borrow(recipe).await?.now().map_or(Value::Null, record)),
+            "now" => Ok(node
+                .borrow(recipe)
+                .await?
+                .now()
+                .map_or(Value::Null, |(path, token)| record(path, token))),
             "kept" => node.wait(recipe, wait_until_created).await?,
             "set" => {
                 let data = call.bytes("data")?;
@@ -66,13 +70,13 @@ async fn wait_until_created(node: &PersistentNode) -> Result<Value, Error> {
     loop {
         node.kept().await?;
         // The znode may already have been deleted again.
-        if let Some(current) = node.now() {
-            return Ok(record(current));
+        if let Some((path, token)) = node.now() {
+            return Ok(record(path, token));
         }
     }
 }
 
-fn record((path, token): (String, i64)) -> Value {
+fn record(path: String, token: i64) -> Value {
     Value::Record(Record::new([("path", Field::Text(path)), ("token", Field::Long(token))]))
 }
 

@@ -78,7 +78,9 @@ impl Recipes {
             "result" => {
                 let task = task_id(&call.text("task")?)?;
                 let root = call.text("root")?;
-                result(&root, self.task_queue_at(&root).result_with_cause(&task).await?)
+                let queue = self.task_queue_at(&root);
+                let (done, cause) = queue.result_with_cause(&task).await?;
+                result(&root, done, cause)
             }
             "find" => {
                 let queue = self.task_queue(&mut call)?;
@@ -176,10 +178,7 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-pub(super) fn result(
-    root: &str,
-    (done, cause): (TaskResult, Option<Cause>),
-) -> Result<Value, Error> {
+pub(super) fn result(root: &str, done: TaskResult, cause: Option<Cause>) -> Result<Value, Error> {
     let task = done.task.to_string();
     match done.result {
         Ok(result) => Ok(Value::Record(Record::new([

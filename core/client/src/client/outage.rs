@@ -22,7 +22,7 @@ pub fn bind_writes(client: &Client) -> BoundWrites {
 }
 
 /// Binds the unsent write with this ticket to the session in which it was made, because its caller
-/// has been told of a timeout. The write fails now if that session has already expired.
+/// has already timed out. The write fails now if that session has already expired.
 pub fn bind_write(client: &Client, ticket: u64) {
     let shared = client.shared();
     if let Some(call) = shared.queue.bind_write(ticket) {

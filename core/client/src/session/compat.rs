@@ -10,7 +10,7 @@ use pinfold_proto::{AddWatchMode, EventType, OpCode, WatcherType, XID_SET_WATCHE
 
 use super::Session;
 use super::connection::{Connection, Disconnect, WRITE_HIGH_WATER};
-use super::in_flight::{PendingRequest, Removal};
+use super::in_flight::{PendingRequest, PendingWatch, Removal};
 use crate::shared::Completion;
 use crate::watches::emulated::{Aspect, MAX_NODES, Notice, Probe, ProbeResult, Root};
 use crate::watches::merged::MergedWatches;
@@ -19,31 +19,26 @@ use crate::wire::created::{self, Creation};
 use crate::wire::{self, ReplyKind};
 use crate::{Error, ErrorCode, EventKind, MultiResult, Request, Response, hosts};
 
+/// How a request that sets a watch must be sent to the connected server.
+pub(super) struct WatchAdaptation {
+    /// The request to send instead, or `None` if the original needs no change.
+    pub(super) adapted: Option<Request>,
+    /// This is `false` if the request starts an emulated watch, which must first load its znodes.
+    pub(super) is_ready: bool,
+}
+
 impl Session {
     /// Restores all of the session's watches on a new connection.
+    ///
+    /// The requests carry the last zxid that the session has seen, so that the server can fire the
+    /// one-shot watches whose nodes have changed since then.
     pub(super) fn restore_watches(&mut self, connection: &mut Connection) {
+        // The merged watches describe the previous server, whose version may have been different.
         self.watches.merged = MergedWatches::default();
         for mut batch in self.watches.restore_requests(self.last_zxid) {
-            let persistent = [
-                (AddWatchMode::Persistent, &mut batch.persistent),
-                (AddWatchMode::PersistentRecursive, &mut batch.persistent_recursive),
-            ];
-            let server_version = connection.server_version;
-            for (mode, paths) in persistent {
-                if !server_version.supports(OpCode::SetWatches2) {
-                    for path in mem::take(paths) {
-                        connection.emulated.add(mode, &path.into());
-                    }
-                } else if !server_version.has_independent_watches() {
-                    for path in paths {
-                        let path = path.as_str().into();
-                        self.watches.merged.add_sent(&path, mode);
-                        self.watches.merged.add_acked(&path, mode);
-                    }
-                }
-            }
+            self.adapt_restored_watches(connection, &mut batch);
             let out = &mut connection.out;
-            if server_version.supports(OpCode::SetWatches2) {
+            if connection.server_version.supports(OpCode::SetWatches2) {
                 wire::put(out, XID_SET_WATCHES, OpCode::SetWatches2, &batch);
             } else {
                 let SetWatches2 { relative_zxid, data, exist, child, .. } = batch;
@@ -53,28 +48,47 @@ impl Session {
         }
     }
 
+    /// Emulates or merges the persistent watches of `batch`, if the server requires that. Emulated
+    /// watches are removed from the batch.
+    fn adapt_restored_watches(&mut self, connection: &mut Connection, batch: &mut SetWatches2) {
+        let persistent = [
+            (AddWatchMode::Persistent, &mut batch.persistent),
+            (AddWatchMode::PersistentRecursive, &mut batch.persistent_recursive),
+        ];
+        let server_version = connection.server_version;
+        for (mode, paths) in persistent {
+            if !server_version.supports(OpCode::SetWatches2) {
+                for path in mem::take(paths) {
+                    connection.emulated.add(mode, &path.into());
+                }
+            } else if !server_version.has_independent_watches() {
+                for path in paths {
+                    let path = path.as_str().into();
+                    self.watches.merged.add_sent(&path, mode);
+                    self.watches.merged.add_acked(&path, mode);
+                }
+            }
+        }
+    }
+
     /// Adapts a watch request for an older server, where a new watch could replace an existing
     /// watch.
-    ///
-    /// Returns a pair. The first value is a replacement request, or `None` if `request` can be sent
-    /// unchanged. The second value is `false` if the request starts an emulated watch. Such a watch
-    /// must load its znodes before it becomes active.
     pub(super) fn adapt_watch_request(
         &mut self,
         connection: &mut Connection,
         pending: &mut PendingRequest,
         request: &Request,
-    ) -> (Option<Request>, bool) {
-        let (server_version, Some((_, path, _))) = (connection.server_version, &pending.watch)
-        else {
-            return (None, true);
+    ) -> WatchAdaptation {
+        let Some(PendingWatch { path, .. }) = &pending.watch else {
+            return WatchAdaptation { adapted: None, is_ready: true };
         };
+        let server_version = connection.server_version;
         let mut adapted = None;
         match request {
             _ if server_version.has_independent_watches() => {}
             Request::AddWatch { mode, .. } if !server_version.supports(OpCode::AddWatch) => {
                 if connection.emulated.add(*mode, path) {
-                    return (None, false);
+                    return WatchAdaptation { adapted: None, is_ready: false };
                 }
                 pending.local = Some(Ok(Response::Done));
             }
@@ -85,7 +99,7 @@ impl Session {
             _ if self.watches.merged.contains(path) => adapted = request.without_watch(),
             _ => {}
         }
-        (adapted, true)
+        WatchAdaptation { adapted, is_ready: true }
     }
 
     /// Returns the type of watch to remove from the server. This method is called after the client
@@ -175,10 +189,7 @@ impl Session {
         {
             let kind = WatchKind::of(mode);
             let is_match = |pending: &mut PendingRequest| {
-                pending
-                    .watch
-                    .as_ref()
-                    .is_some_and(|(other, path, _)| (*other, path) == (kind, &root))
+                pending.watch.as_ref().is_some_and(|watch| watch.kind == kind && watch.path == root)
             };
             match notice {
                 Notice::Event(event, path) => self.notify_emulated(kind, &root, event, &path),
@@ -251,7 +262,7 @@ impl Session {
             self.watches.merged.remove_acked(path);
         }
         let persistent =
-            pending.watch.as_ref().and_then(|(kind, path, _)| Some((kind.mode()?, path)));
+            pending.watch.as_ref().and_then(|watch| Some((watch.kind.mode()?, &watch.path)));
         match (persistent, result) {
             (Some((mode, path)), Ok(_)) => self.watches.merged.add_acked(path, mode),
             // The server rejected a persistent watch, so we have to reconnect. Later requests might

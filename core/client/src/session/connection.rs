@@ -16,7 +16,8 @@ use pinfold_proto::{ErrorCode, OpCode, WatcherType, XID_AUTH, XID_PING};
 use tokio::time::{Instant, sleep_until};
 
 use super::Session;
-use super::in_flight::{InFlight, PendingRequest, Removal, Subject};
+use super::compat::WatchAdaptation;
+use super::in_flight::{InFlight, PendingRequest, PendingWatch, Removal, Subject};
 use crate::session::chain::SessionChain;
 use crate::shared::{Call, Completion};
 use crate::stream::Stream;
@@ -49,8 +50,12 @@ pub(super) enum Disconnect {
     Broken(String),
 }
 
-/// A pending `AddAuth` request, consisting of the scheme, the credentials and the completion.
-type Auth = (String, Bytes, Completion);
+/// An `AddAuth` request that is waiting for its response.
+pub(super) struct PendingAuth {
+    scheme: String,
+    auth: Bytes,
+    pub(super) completion: Completion,
+}
 
 /// The state of a single connection to a server.
 pub(super) struct Connection {
@@ -66,7 +71,7 @@ pub(super) struct Connection {
     /// The pending `AddAuth` requests. They need a separate queue, because their responses can
     /// arrive out of order relative to other responses. The server does answer the `AddAuth`
     /// requests themselves in order.
-    pub(super) auths: VecDeque<Auth>,
+    pub(super) auths: VecDeque<PendingAuth>,
     pub(super) out: BytesMut,
     input: BytesMut,
     /// The number of bytes of an oversized response that remain to be discarded.
@@ -194,6 +199,8 @@ impl Drop for Connection {
 impl Session {
     /// Restores the watches, and then runs the I/O loop until the connection ends.
     pub(super) async fn serve(&mut self, connection: &mut Connection) -> Disconnect {
+        // The watches go ahead of every queued call. Otherwise, a read could show a change before
+        // the event that reports it.
         self.restore_watches(connection);
         match self.io_loop(connection).await {
             Ok(never) => match never {},
@@ -206,7 +213,9 @@ impl Session {
         connection: &mut Connection,
     ) -> Result<std::convert::Infallible, Disconnect> {
         let shared = self.shared.clone();
-        let (ping_interval, read_timeout) = deadlines(shared.clock.timeout());
+        let session_timeout = shared.clock.timeout();
+        let ping_interval = (session_timeout / 3).min(MAX_PING_INTERVAL);
+        let read_timeout = session_timeout * 2 / 3;
         let mut timer = pin!(sleep_until(Instant::now() + ping_interval));
         loop {
             self.send_probes(connection);
@@ -214,10 +223,13 @@ impl Session {
                 self.send_calls(connection);
             }
             connection.flush()?;
+
             let oldest_request = connection.in_flight.front().map(|pending| pending.sent_at);
             shared.clock.set_unanswered_since(oldest_request.or(connection.pings.front().copied()));
             let accepts_calls =
                 connection.out.len() < WRITE_HIGH_WATER && !connection.emulated.is_loading();
+
+            // The sink may hold back results until it is flushed, so flush it before waiting.
             shared.flush();
             tokio::select! {
                 biased;
@@ -273,7 +285,11 @@ impl Session {
     fn send(&mut self, connection: &mut Connection, call: Call, now: Instant) {
         let Call { request, completion, watch, remove, extension, lost_connections, .. } = call;
         if let Request::AddAuth { scheme, auth } = &request {
-            connection.auths.push_back((scheme.clone(), auth.clone(), completion));
+            connection.auths.push_back(PendingAuth {
+                scheme: scheme.clone(),
+                auth: auth.clone(),
+                completion,
+            });
             wire::encode(&mut connection.out, XID_AUTH, "", connection.server_version, &request);
             return;
         }
@@ -313,9 +329,11 @@ impl Session {
         {
             let path = self.server_path(request.path().unwrap_or_default());
             let path = self.watches.begin_add(kind, &path, target.key());
-            pending.watch = Some((kind, path, target));
+            pending.watch = Some(PendingWatch { kind, path, target });
         }
-        let (adapted, is_ready) = self.adapt_watch_request(connection, pending, &request);
+
+        let WatchAdaptation { adapted, is_ready } =
+            self.adapt_watch_request(connection, pending, &request);
         let unsupported = server_version.unsupported_error(&request);
         if let Request::RemoveAllWatches { path, kind } = &request {
             self.send_remove_all(connection, pending, *kind, path);
@@ -342,6 +360,7 @@ impl Session {
                 _ => wire::encode(out, pending.xid, chroot, server_version, request),
             };
         }
+
         pending.subject = Subject::of(request);
         if let Some(error) = unsupported {
             pending.local = Some(Err(error));
@@ -377,9 +396,9 @@ impl Session {
         let path = self.server_path(caller_path);
         let existed = self.watches.is_active(kind, &path);
         let unconfirmed = connection.in_flight.iter().filter_map(|pending| {
-            let (watch_kind, watch_path, target) = pending.watch.as_ref()?;
-            let wanted = kind == WatcherType::Any || watch_kind.watcher_type() == kind;
-            (wanted && **watch_path == *path).then(|| target.key())
+            let watch = pending.watch.as_ref()?;
+            let wanted = kind == WatcherType::Any || watch.kind.watcher_type() == kind;
+            (wanted && *watch.path == *path).then(|| watch.target.key())
         });
         self.watches.begin_remove_all(kind, &path, unconfirmed);
         let server_removal = if connection.server_version.has_independent_watches() {
@@ -431,9 +450,4 @@ impl Session {
 /// Returns success if a matching watch existed, and `NO_WATCHER` otherwise.
 fn watch_result(existed: bool) -> Result<Response, Error> {
     if existed { Ok(Response::Done) } else { Err(Error::protocol(ErrorCode::NoWatcher)) }
-}
-
-/// Returns the ping interval and the read timeout for the given session timeout.
-fn deadlines(session_timeout: Duration) -> (Duration, Duration) {
-    ((session_timeout / 3).min(MAX_PING_INTERVAL), session_timeout * 2 / 3)
 }

@@ -44,12 +44,14 @@ impl Session {
         let address = self.address.clone();
         self.shared.last_failure.record_attempt(&address);
         self.next_host = (self.next_host + 1) % addresses.len();
+
         // Give each host an equal share of the session timeout. If one host is unresponsive, we
         // then still have time to try the others before the session expires.
         let per_host = self.shared.clock.timeout() / u32::try_from(addresses.len()).unwrap_or(1);
         let limit = per_host.min(self.shared.config.options.connect_timeout).max(MIN_ATTEMPT);
         let started = Instant::now();
         let total_limit = self.leave_time_for_retry(limit);
+
         let attempt = async {
             loop {
                 match self.handshake(&address, limit).await {
@@ -67,6 +69,7 @@ impl Session {
             Ok(Err(error)) => format!("{address}: {error}"),
             Err(_) => format!("{address}: no response within {total_limit:.1?}"),
         };
+
         tracing::info!("failed to connect to {failure}");
         self.failures.record(host, hosts, &failure);
         self.shared.last_failure.set(failure);
@@ -94,28 +97,21 @@ impl Session {
         let shared = self.shared.clone();
         let mut stream = Stream::connect(address, &shared.config, limit, &mut self.history).await?;
         let mut input = BytesMut::new();
-        let token = shared.identity.token().filter(|_| !self.provisional);
-        // Never ask for less than the timeout that the holders of locks already rely on.
-        let granted = token.map(|_| shared.clock.timeout()).unwrap_or_default();
-        let requested_ms = shared.config.options.session_timeout.max(granted).as_millis();
+
         // A server that has lost data does not answer a client that has seen a later zxid. An
         // overdue session therefore first asks without its zxid, and does not use that connection.
         let is_overdue = self.presumed_expiry().is_some_and(|at| at <= Instant::now());
         let is_probe = is_overdue && self.awaits_revalidation();
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: if is_probe { 0 } else { self.last_zxid },
-            timeout_ms: i32::try_from(requested_ms).unwrap_or(i32::MAX),
-            session_id: token.map_or(0, |token| token.id),
-            password: Some(Bytes::copy_from_slice(&token.map_or([0; 16], |token| token.password))),
-            read_only: Some(shared.config.options.read_only),
-        };
+        let request = self.connect_request(is_probe);
+
         let mut out = BytesMut::new();
         frame::write(&mut out, |out| request.encode(out));
         let sent_at = shared.clock.send_time();
         stream.write_all(&out).await?;
         let body = stream.read_handshake(&mut input, MAX_HANDSHAKE).await?;
         let response = ConnectResponse::decode(&body).map_err(std::io::Error::other)?;
+
+        // The protocol reports an expired session by granting no timeout.
         if response.timeout_ms <= 0 {
             return Ok(Attempt::Expired);
         }
@@ -124,16 +120,40 @@ impl Session {
             self.last_acked_at = sent_at;
             return Ok(Attempt::Reconnect);
         }
-        let mut password = [0; 16];
-        let received = response.password.unwrap_or_default();
-        let length = received.len().min(16);
-        password[..length].copy_from_slice(&received[..length]);
-        let token = SessionToken { id: response.session_id, password };
-        self.read_only = response.read_only == Some(true);
-        self.provisional = self.read_only && request.session_id == 0;
-        shared.identity.set_token(token);
-        self.adopt_timeout(response.timeout_ms, request.session_id != 0);
+
+        // Store the session before any further step can fail, so that the next attempt resumes it.
+        self.adopt_session(response, request.session_id != 0);
         self.record_contact(sent_at);
+        self.prepare_connection(address, stream, input).await
+    }
+
+    /// Returns the request that resumes the session, or that creates one if there is none to
+    /// resume.
+    fn connect_request(&self, is_probe: bool) -> ConnectRequest {
+        let shared = &self.shared;
+        let token = shared.identity.token().filter(|_| !self.provisional);
+        // Never ask for less than the timeout that the holders of locks already rely on.
+        let granted = token.map(|_| shared.clock.timeout()).unwrap_or_default();
+        let requested_ms = shared.config.options.session_timeout.max(granted).as_millis();
+        ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: if is_probe { 0 } else { self.last_zxid },
+            timeout_ms: i32::try_from(requested_ms).unwrap_or(i32::MAX),
+            session_id: token.map_or(0, |token| token.id),
+            password: Some(Bytes::copy_from_slice(&token.map_or([0; 16], |token| token.password))),
+            read_only: Some(shared.config.options.read_only),
+        }
+    }
+
+    /// Authenticates and detects the server's version. The session counts as connected only after
+    /// both steps, because calls depend on its identity and on what the server supports.
+    async fn prepare_connection(
+        &mut self,
+        address: &str,
+        mut stream: Stream,
+        mut input: BytesMut,
+    ) -> std::io::Result<Attempt> {
+        let shared = self.shared.clone();
         if let Some(sasl) = &shared.config.options.sasl {
             let xids = [self.xid(), self.xid()];
             match sasl::authenticate(sasl, &mut stream, &mut input, xids).await {
@@ -142,6 +162,7 @@ impl Session {
                 Err(SaslError::Rejected(reason)) => return Ok(Attempt::AuthFailed(reason)),
             }
         }
+
         let known = self.versions.get(address);
         let credentials = shared.identity.credentials();
         let detected = version_detection::detect(&mut stream, &mut input, credentials, known).await;
@@ -153,12 +174,26 @@ impl Session {
             }
             Err(DetectionError::Io(error)) => return Err(error),
         };
+
         if !self.provisional {
             shared.queue.set_established();
         }
         let state = if self.read_only { SessionState::ReadOnly } else { SessionState::Connected };
         shared.set_state(state);
         Ok(Attempt::Connected(stream, input, server_version))
+    }
+
+    /// Stores the session that the server has granted.
+    fn adopt_session(&mut self, response: ConnectResponse, is_resumed: bool) {
+        let mut password = [0; 16];
+        let received = response.password.unwrap_or_default();
+        let length = received.len().min(16);
+        password[..length].copy_from_slice(&received[..length]);
+        let token = SessionToken { id: response.session_id, password };
+        self.read_only = response.read_only == Some(true);
+        self.provisional = self.read_only && !is_resumed;
+        self.shared.identity.set_token(token);
+        self.adopt_timeout(response.timeout_ms, is_resumed);
     }
 
     /// Stores the session timeout from the response to a handshake.

@@ -27,9 +27,8 @@ pub(crate) struct PendingRequest {
     pub(crate) subject: Subject,
     pub(crate) is_write: bool,
     pub(crate) is_close: bool,
-    /// The watch that this request sets, as its kind, server path and event receiver. An `exists`
-    /// request sets either a data watch or an existence watch, depending on the response.
-    pub(crate) watch: Option<(WatchKind, Arc<str>, Target)>,
+    /// The watch that this request sets.
+    pub(crate) watch: Option<PendingWatch>,
     /// The watches that this request removes.
     pub(crate) removal: Option<Removal>,
     pub(crate) extension: Option<Box<Extension>>,
@@ -51,6 +50,15 @@ pub(crate) struct PendingRequest {
     pub(crate) outlives_session: bool,
     /// The value of [`Call::ignores_chroot`].
     pub(crate) ignores_chroot: bool,
+}
+
+/// A watch that the server has not confirmed yet.
+pub(crate) struct PendingWatch {
+    /// For an `exists` request, this becomes an existence watch if the response finds no node.
+    pub(crate) kind: WatchKind,
+    /// The path, including the chroot.
+    pub(crate) path: Arc<str>,
+    pub(crate) target: Target,
 }
 
 impl PendingRequest {
@@ -90,7 +98,7 @@ impl PendingRequest {
     pub(crate) fn into_call(self) -> Option<Call> {
         let Subject::Read(request) = self.subject else { return None };
         Some(Call {
-            watch: self.watch.map(|(_, _, target)| target),
+            watch: self.watch.map(|watch| watch.target),
             extension: self.extension,
             lost_connections: self.lost_connections + 1,
             outlives_session: self.outlives_session,

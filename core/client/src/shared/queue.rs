@@ -150,12 +150,14 @@ impl CallQueue {
             let message = format!("too many requests in flight; the limit is {limit}");
             return Err(Error::new(ErrorKind::InFlightFull, message));
         }
+
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         queue.closing |= is_close;
         if !queue.established && !is_close {
             call.queued_at = Some(Instant::now());
         }
         queue.calls.push(call);
+
         let is_deferred = in_turn && !is_close && std::mem::replace(&mut queue.in_turn, true);
         // Always wake the session task for a `Close` request, even if another call has already
         // woken it. The task ignores those other calls while it is disconnected.

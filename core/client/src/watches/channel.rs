@@ -63,18 +63,18 @@ pub(crate) struct EventReceiver {
 impl EventReceiver {
     pub(crate) fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<Queued>> {
         let polled = self.receiver.poll_recv(context);
-        polled.map(|event| event.inspect(|event| self.record_read(event)))
+        polled.map(|event| event.inspect(|(event, _)| self.record_read(event)))
     }
 
     pub(crate) fn try_recv(&mut self) -> Option<Queued> {
-        self.receiver.try_recv().ok().inspect(|event| self.record_read(event))
+        self.receiver.try_recv().ok().inspect(|(event, _)| self.record_read(event))
     }
 
     pub(crate) fn is_closed(&self) -> bool {
         self.receiver.is_closed()
     }
 
-    fn record_read(&self, (event, _): &Queued) {
+    fn record_read(&self, event: &WatchEvent) {
         self.unread.fetch_sub(event.weight(), Ordering::Relaxed);
     }
 }

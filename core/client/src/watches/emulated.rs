@@ -100,13 +100,19 @@ struct Tree {
     initial_probes: usize,
 }
 
+#[derive(Clone, Copy)]
+struct Zxids {
+    created: i64,
+    modified: i64,
+}
+
 #[derive(Default)]
 struct Node {
     /// Whether the application might have seen this znode. If so, we must report the znode's
     /// deletion.
     is_known: bool,
     /// The `czxid` and `mzxid` from the last probe that found the znode.
-    zxids: Option<(i64, i64)>,
+    zxids: Option<Zxids>,
     /// The `cversion` from the last probe of the znode's children.
     children: Option<i32>,
     /// Whether a probe is pending, indexed by [`Aspect`]. If an event arrives while a probe is
@@ -269,12 +275,12 @@ impl Tree {
     /// Handles a probe that found the znode.
     fn on_found(&mut self, probe: &Probe, stat: &Stat, out: &mut Output) {
         let previous = self.nodes.get(&probe.path).and_then(|node| node.zxids);
-        let was_recreated = previous.is_some_and(|(czxid, _)| czxid != stat.czxid);
+        let was_recreated = previous.is_some_and(|zxids| zxids.created != stat.czxid);
         if was_recreated {
             self.clear(&probe.path, out);
         }
         if let Some(node) = self.nodes.get_mut(&probe.path) {
-            node.zxids = Some((stat.czxid, stat.mzxid));
+            node.zxids = Some(Zxids { created: stat.czxid, modified: stat.mzxid });
             node.is_known = true;
         }
         match previous.filter(|_| !was_recreated) {
@@ -282,7 +288,7 @@ impl Tree {
                 self.emit(EventKind::Created, &probe.path, out);
                 self.queue_probe(&probe.path, Aspect::Children, probe.is_initial, out);
             }
-            Some((_, mzxid)) if mzxid != stat.mzxid => {
+            Some(zxids) if zxids.modified != stat.mzxid => {
                 self.emit(EventKind::DataChanged, &probe.path, out);
             }
             Some(_) => {}

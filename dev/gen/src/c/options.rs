@@ -21,45 +21,61 @@ const CLIENT_LAYOUT: &str = "hosts session_timeout_ms connect_timeout_ms in_flig
 /// The number of submit options that were released without padding.
 const UNPADDED_SUBMIT_OPTIONS: usize = 17;
 
-/// A struct field, as its name, type and documentation. Its default is zero or NULL.
-type ZeroField = (&'static str, &'static str, &'static str);
+/// A struct field whose default is zero or NULL.
+struct ZeroField {
+    name: &'static str,
+    kind: &'static str,
+    doc: &'static str,
+}
 
 /// Returns the fields of a member of `CLIENT_LAYOUT` that the API table does not describe.
 fn c_only_fields(member: &str) -> &'static [ZeroField] {
     match member {
-        "callbacks" => &[(
-            "callbacks",
-            "i32",
-            "Where callbacks run, as a `PINFOLD_CALLBACKS_*` value. Defaults to \
-             `PINFOLD_CALLBACKS_THREAD`.",
-        )],
+        "callbacks" => &[ZeroField {
+            name: "callbacks",
+            kind: "i32",
+            doc: "Where callbacks run, as a `PINFOLD_CALLBACKS_*` value. Defaults to \
+                  `PINFOLD_CALLBACKS_THREAD`.",
+        }],
         "auth" => &[
-            (
-                "auth_scheme",
-                "*const c_char",
-                "The scheme of the credentials in `auth`, such as `digest`, or NULL for no \
-                 credentials. The client sends the credentials on every connection. Use \
-                 `pinfold_client_add_auth` to add more.",
-            ),
-            ("auth", "*const c_void", "The credentials. `digest` expects `user:password`."),
-            ("auth_length", "usize", "The length of `auth`, in bytes."),
+            ZeroField {
+                name: "auth_scheme",
+                kind: "*const c_char",
+                doc: "The scheme of the credentials in `auth`, such as `digest`, or NULL for no \
+                      credentials. The client sends the credentials on every connection. Use \
+                      `pinfold_client_add_auth` to add more.",
+            },
+            ZeroField {
+                name: "auth",
+                kind: "*const c_void",
+                doc: "The credentials. `digest` expects `user:password`.",
+            },
+            ZeroField {
+                name: "auth_length",
+                kind: "usize",
+                doc: "The length of `auth`, in bytes.",
+            },
         ],
         "on_state" => &[
-            (
-                "on_state",
-                "pinfold_state_fn",
-                "The function to call when the session state changes, or NULL. It is called in \
-                 order with the client's other callbacks.",
-            ),
-            ("on_state_user_data", "*mut c_void", "The first argument of `on_state`."),
-            (
-                "on_state_destroy",
-                "pinfold_destroy_fn",
-                "The function that destroys `on_state_user_data` after the client's last \
-                 callback, or NULL if no cleanup is needed.",
-            ),
+            ZeroField {
+                name: "on_state",
+                kind: "pinfold_state_fn",
+                doc: "The function to call when the session state changes, or NULL. It is called \
+                      in order with the client's other callbacks.",
+            },
+            ZeroField {
+                name: "on_state_user_data",
+                kind: "*mut c_void",
+                doc: "The first argument of `on_state`.",
+            },
+            ZeroField {
+                name: "on_state_destroy",
+                kind: "pinfold_destroy_fn",
+                doc: "The function that destroys `on_state_user_data` after the client's last \
+                      callback, or NULL if no cleanup is needed.",
+            },
         ],
-        "reserved" => &[("reserved", "i32", RESERVED)],
+        "reserved" => &[ZeroField { name: "reserved", kind: "i32", doc: RESERVED }],
         _ => &[],
     }
 }
@@ -99,7 +115,7 @@ fn client_options(out: &mut String) {
     let added = API.options.iter().map(|arg| arg.name).filter(|name| !released.contains(name));
     let mut fields = Fields::default();
     for member in released.iter().copied().chain(added) {
-        for (name, kind, doc) in c_only_fields(member) {
+        for ZeroField { name, kind, doc } in c_only_fields(member) {
             fields.zero(name, kind, doc);
         }
         let is_member = |arg: &&Arg| arg.name == member && arg.kind != Kind::AuthList;

@@ -4,7 +4,7 @@
 //! extension functions, which the handwritten recipe classes call.
 
 use super::records::{class, converter_name};
-use super::{KotlinParameter, WIDTH, camel, doc, head};
+use super::{KotlinParameter, Reader, WIDTH, camel, doc, head};
 use pinfold_glue::api::{API, Arg, Kind, Operation, RecordType};
 use std::fmt::Write;
 
@@ -136,7 +136,7 @@ fn operation_doc(out: &mut String, operation: &Operation, args: &[&Arg]) {
 fn function(out: &mut String, prefix: &str, operation: &Operation, args: &[&Arg], call: &str) {
     let indent = " ".repeat(prefix.len() - prefix.trim_start().len());
     let is_public = prefix.contains("public");
-    let (kind, conversion) = result(operation.result);
+    let Reader { kind, conversion } = result(operation.result);
     // A trailing option set is passed as a single object.
     let set = API.option_sets.iter().find(|set| {
         let tail = args.len().checked_sub(set.options.len()).map(|index| &args[index..]);
@@ -193,7 +193,7 @@ fn has_handle(result: &str) -> bool {
 
 /// Appends the `AndWatch` variant of a read operation, which also sets a watch.
 fn watch_variant(out: &mut String, operation: &Operation, args: &[&Arg]) {
-    let (kind, conversion) = result(operation.result);
+    let Reader { kind, conversion } = result(operation.result);
     let name = camel(operation.name);
     let parameters = args.iter().map(|arg| {
         let parameter = KotlinParameter::of(arg);
@@ -231,35 +231,37 @@ fn write_list(out: &mut String, indent: &str, prefix: &str, parts: &[String], en
 }
 
 /// Returns the Kotlin type of a result and the expression that converts the native value `it`.
-fn result(name: &str) -> (String, String) {
+fn result(name: &str) -> Reader {
     if let Some(name) = name.strip_prefix("nullable_") {
-        let (kind, conversion) = result(name);
-        return (kind + "?", format!("it.orNull {{ {conversion} }}"));
+        let Reader { kind, conversion } = result(name);
+        return Reader::new(kind + "?", format!("it.orNull {{ {conversion} }}"));
     }
-    let plain = match name {
-        "done" => ("Unit", ""),
-        "paths" => ("List<String>", "it.each { one -> one.text }"),
-        "count" => ("Int", "it.int"),
-        "number" => ("Long", "it.long"),
-        "truth" => ("Boolean", "it.truth"),
-        "task" => ("String", "it.text"),
-        "recipe" => ("Long", "it.long"),
-        "multi_results" => ("List<MultiResult>", "it.each(::multiResultOf)"),
-        "read_results" => ("List<ReadResult>", "it.each(::readResultOf)"),
-        _ => return record_result(name),
-    };
-    (plain.0.to_owned(), plain.1.to_owned())
+    match name {
+        "done" => Reader::new("Unit", ""),
+        "paths" => Reader::new("List<String>", "it.each { one -> one.text }"),
+        "count" => Reader::new("Int", "it.int"),
+        "number" => Reader::new("Long", "it.long"),
+        "truth" => Reader::new("Boolean", "it.truth"),
+        "task" => Reader::new("String", "it.text"),
+        "recipe" => Reader::new("Long", "it.long"),
+        "multi_results" => Reader::new("List<MultiResult>", "it.each(::multiResultOf)"),
+        "read_results" => Reader::new("List<ReadResult>", "it.each(::readResultOf)"),
+        _ => record_result(name),
+    }
 }
 
-fn record_result(name: &str) -> (String, String) {
+fn record_result(name: &str) -> Reader {
     let find = |name: &str| API.records.iter().find(|record: &&RecordType| record.name == name);
     if let Some(record) = find(name) {
-        return (class(record), format!("{}(it)", converter_name(record)));
+        return Reader::new(class(record), format!("{}(it)", converter_name(record)));
     }
     let singular = match name {
         "identities" => "identity",
         plural => plural.trim_end_matches('s'),
     };
     let record = find(singular).unwrap_or_else(|| panic!("unknown result type {name}"));
-    (format!("List<{}>", class(record)), format!("it.each(::{})", converter_name(record)))
+    Reader::new(
+        format!("List<{}>", class(record)),
+        format!("it.each(::{})", converter_name(record)),
+    )
 }

@@ -1,6 +1,6 @@
 //! Generates a Kotlin data class for each record, and a function that builds it from native values.
 
-use super::{TIMES, camel, doc, kotlin_type, pascal};
+use super::{Reader, TIMES, camel, doc, kotlin_type, pascal};
 use pinfold_glue::api::{API, FieldType, Kind, RecordType};
 use std::fmt::Write;
 
@@ -41,7 +41,7 @@ fn record_class(out: &mut String, record: &RecordType) {
     doc(out, "", record.doc);
     let _ = writeln!(out, "{visibility} data class {name}(");
     for field in record.fields {
-        let (kind, _) = read(field);
+        let kind = read(field).kind;
         let text = field.enumeration().map_or(field.doc, |entry| entry.doc);
         doc(out, "    ", &format!("{}{text}", if record.hides(field) { "@suppress " } else { "" }));
         let default = if record.is_optional(field) { " = 0" } else { "" };
@@ -56,7 +56,7 @@ fn record_class(out: &mut String, record: &RecordType) {
     let _ = writeln!(out, "\ninternal fun {}(value: Value): {name} {{", converter_name(record));
     let _ = writeln!(out, "    val fields = value.list\n    return {name}(");
     for (index, field) in record.fields.iter().enumerate() {
-        let (_, expression) = read(field);
+        let expression = read(field).conversion;
         let _ = writeln!(out, "        {},", expression.replace("it", &format!("fields[{index}]")));
     }
     let _ = writeln!(out, "    )\n}}");
@@ -69,7 +69,7 @@ fn accessors(out: &mut String, record: &RecordType) {
     let mut body = String::new();
     for (accessor, field) in record.accessors().filter(|(accessor, _)| accessor.kinds.is_empty()) {
         let name = camel(accessor.name);
-        let kind = read(field).0;
+        let kind = read(field).kind;
         doc(&mut body, "    ", &accessor.doc());
         let _ = writeln!(body, "    public val {name}: {kind} get() = {}", property(field));
     }
@@ -102,16 +102,16 @@ fn property(field: &FieldType) -> String {
 }
 
 /// Returns the Kotlin type of `field` and the expression that converts the native value `it`.
-fn read(field: &FieldType) -> (String, String) {
+fn read(field: &FieldType) -> Reader {
     if let Some((_, is_nullable)) = TIMES.iter().find(|(name, _)| *name == field.name) {
         return if *is_nullable {
-            ("Instant?".into(), "it.instantOrNull".into())
+            Reader::new("Instant?", "it.instantOrNull")
         } else {
-            ("Instant".into(), "it.instant".into())
+            Reader::new("Instant", "it.instant")
         };
     }
     if field.name.ends_with("_ms") {
-        return ("Duration".into(), "it.long.milliseconds".into());
+        return Reader::new("Duration", "it.long.milliseconds");
     }
     if let Some(entry) = field.enumeration() {
         let class = pascal(entry.name);
@@ -121,7 +121,7 @@ fn read(field: &FieldType) -> (String, String) {
         } else {
             format!("{class}.valueOf(it.text.uppercase())")
         };
-        return (class, conversion);
+        return Reader::new(class, conversion);
     }
     let expression = match field.kind {
         Kind::Path | Kind::Text => "it.text",
@@ -134,5 +134,5 @@ fn read(field: &FieldType) -> (String, String) {
         Kind::AclList => "it.each(::aclOf)",
         _ => "it.long",
     };
-    (kotlin_type(field.kind), expression.to_owned())
+    Reader::new(kotlin_type(field.kind), expression)
 }

@@ -23,9 +23,14 @@ pub(super) enum Source {
     Progress(Progress),
 }
 
+struct Cursor {
+    source: Source,
+    /// The number of events that the source has emitted.
+    emitted: u64,
+}
+
 pub(super) struct Subscription {
-    /// The source, and the number of events that it has emitted.
-    source: Mutex<(Source, u64)>,
+    cursor: Mutex<Cursor>,
     /// The total number of events that may be emitted, or `None` if the binding has set no limit.
     limit: watch::Sender<Option<u64>>,
     inbox: Arc<Inbox>,
@@ -35,7 +40,7 @@ pub(super) struct Subscription {
 impl Subscription {
     pub(super) fn new(source: Source, inbox: Arc<Inbox>, handle: u64) -> Subscription {
         Subscription {
-            source: Mutex::new((source, 0)),
+            cursor: Mutex::new(Cursor { source, emitted: 0 }),
             limit: watch::Sender::new(None),
             inbox,
             handle,
@@ -64,7 +69,7 @@ impl Recipe for Subscription {
     const DESCRIPTION: &'static str = "a task queue watch";
 
     async fn next(&self) -> Option<RecipeEvent> {
-        let (source, emitted) = &mut *self.source.lock().await;
+        let Cursor { source, emitted } = &mut *self.cursor.lock().await;
         if emitted.is_multiple_of(MAX_UNDRAINED) {
             self.wait_until_drained().await;
         }
@@ -85,7 +90,7 @@ impl Recipe for Subscription {
 
     async fn abandon(self) -> Result<(), core::Error> {
         // Progress that ends without an error would tell the application that its task finished.
-        if let (Source::Progress(_), _) = self.source.into_inner() {
+        if let Source::Progress(_) = self.cursor.into_inner().source {
             let error = core::Error::new(core::ErrorKind::Closed, "the client is closed");
             self.inbox.push(Item::Recipe { recipe: self.handle, event: error_event(&error) });
         }

@@ -7,9 +7,9 @@ use pinfold_proto::{
     XID_NOTIFICATION, XID_PING, XID_SET_WATCHES, jute,
 };
 
-use super::{Connection, Disconnect, REPLY_HEADER};
+use super::{Connection, Disconnect, PendingAuth, REPLY_HEADER};
 use crate::session::Session;
-use crate::session::in_flight::PendingRequest;
+use crate::session::in_flight::{PendingRequest, PendingWatch};
 use crate::watches::channel::NodeData;
 use crate::watches::{Change, WatchKind};
 use crate::wire::{self, ReplyKind};
@@ -136,7 +136,7 @@ impl Session {
         if err != 0 {
             return Err(Disconnect::AuthFailed(None));
         }
-        if let Some((scheme, auth, completion)) = connection.auths.pop_front() {
+        if let Some(PendingAuth { scheme, auth, completion }) = connection.auths.pop_front() {
             self.shared.identity.add_credentials(scheme, auth);
             self.shared.complete(completion, Ok(Response::Done));
         }
@@ -149,6 +149,8 @@ impl Session {
         header: ReplyHeader,
         body: Result<&Bytes, Error>,
     ) -> Result<(), Disconnect> {
+        // The server answers in order, and `complete_local` leaves no locally resolved request at
+        // the front of the queue.
         let expected = connection.in_flight.front().map(|pending| pending.xid);
         if expected != Some(header.xid) {
             let xid = header.xid;
@@ -157,12 +159,16 @@ impl Session {
             )));
         }
         let Some(mut pending) = connection.in_flight.pop_front() else { return Ok(()) };
+
         self.last_zxid = self.last_zxid.max(header.zxid);
         self.record_contact(pending.sent_at);
         if pending.is_close {
             self.close_waiters.push(pending.completion);
             return Err(Disconnect::Closed);
         }
+
+        // If the response ends the connection, the request goes back into the queue, so that
+        // `fail_in_flight` still resolves it.
         let decoded = self.decode(&pending, header.err, body);
         let mut result = match decoded {
             Ok(result) => result,
@@ -171,6 +177,7 @@ impl Session {
                 return Err(Disconnect::Broken(format!("cannot decode a response: {error}")));
             }
         };
+
         connection.has_response = true;
         if let Some(probe) = pending.probe.take() {
             self.on_probe_response(connection, &probe, result);
@@ -235,7 +242,7 @@ impl Session {
         if let Some(removal) = &pending.removal {
             self.remove(removal);
         }
-        let Some((kind, path, target)) = &pending.watch else { return };
+        let Some(PendingWatch { kind, path, target }) = &pending.watch else { return };
         let kind = match result {
             Err(_) => {
                 self.watches.cancel(target.key());
