@@ -68,7 +68,7 @@ fn affecting(gaps: &[Gap], version: &str) -> impl Iterator<Item = (&'static str,
 mod tests {
     #[test]
     fn every_listed_case_exists() {
-        let cases = crate::case::Subject::Client.load_cases().unwrap();
+        let cases = pinfold_cases::case::Subject::Client.load_cases().unwrap();
         for name in super::CASES.iter().map(|(name, ..)| name).chain(super::FALLBACK_CASES) {
             assert!(cases.iter().any(|case| case.name == *name), "no case is named {name:?}");
         }

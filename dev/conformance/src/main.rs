@@ -4,22 +4,16 @@
 //! [`commands`] parse the arguments, start the servers and report the results. They use four
 //! engines:
 //!
-//! - [`matrix`] runs the JSON cases in `cases/` through a driver for each language (see
+//! - [`pinfold_cases`] runs the JSON cases in `cases/` through a driver for each language (see
 //!   `DRIVERS.md`). All languages and servers share the cases, so none of them can drift alone.
 //! - [`suite`] checks the wire protocol over raw sockets (see `WIRE.md`).
 //! - [`differential`] sends the same random requests to both servers and compares the replies.
 //! - [`configurations`] starts both servers on published zoo.cfg files and compares their settings.
 
-mod case;
 mod commands;
 mod configurations;
 mod differential;
-mod driver;
 mod gaps;
-mod json_files;
-mod matrix;
-mod pattern;
-mod runner;
 mod servers;
 mod suite;
 

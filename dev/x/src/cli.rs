@@ -62,6 +62,8 @@ enum Part {
     Rust(test::tally::Args),
     /// Check that the simulation finds every planted bug
     PlantedBugs(test::tally::Filter),
+    /// Run the shared job cases in Python and Node
+    Jobs(tools::Args),
     Examples(examples::Args),
     Guides(guides::Args),
     /// Test the console in Chromium and take a screenshot of each page
@@ -99,6 +101,7 @@ pub fn run() -> Result<()> {
         Command::Fuzz(args) => fuzz::run(args),
         Command::Part(Part::Rust(args)) => test::tally::run_workspace(args),
         Command::Part(Part::PlantedBugs(filter)) => test::tally::run_planted_bugs(filter),
+        Command::Part(Part::Jobs(args)) => tools::run("pinfold-job-cases", args),
         Command::Part(Part::Examples(args)) => examples::run(args),
         Command::Part(Part::Guides(args)) => guides::run(args),
         Command::Part(Part::Console) => console::run(),

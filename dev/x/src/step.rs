@@ -146,7 +146,7 @@ pub fn skip(check: impl Display, reason: impl Display) {
 }
 
 /// Records `check` as skipped and returns `true` if any of `tools` is missing.
-pub(crate) fn skip_without(tools: &[&str], check: impl Display) -> bool {
+pub fn skip_without(tools: &[&str], check: impl Display) -> bool {
     require(tools).inspect_err(|reason| skip(check, reason)).is_err()
 }
 

@@ -26,6 +26,7 @@ To run a single test, name its part and pass a filter after `--`:
   cargo x test rust -- config::              Arguments for `cargo test`
   cargo x test python -- -k lock             Arguments for pytest
   cargo x test node -- lock                  Part of a file name or of a test title
+  cargo x test jobs -- retry                 Part of the name of a case
   cargo x test c -- recipes/locks            Part of a file name
   cargo x test kotlin -- HeldTest            CLASS or CLASS#METHOD
   cargo x test sim -- --debug --seeds 7..8   Options of the part's command (see --list)";

@@ -7,12 +7,12 @@ mod double_execution;
 mod wire;
 
 use super::fail_if_any;
-use crate::case::{Case, Subject};
 use crate::gaps;
-use crate::matrix::Matrix;
 use crate::servers::{Server, can_run_zookeeper};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use clap::ValueEnum;
+use pinfold_cases::case::{Case, Subject};
+use pinfold_cases::matrix::Matrix;
 use std::process::{ExitCode, Stdio};
 use xtask::build::languages::{LANGUAGES, Program};
 use xtask::build::zookeeper;
@@ -106,7 +106,7 @@ fn run_cases(args: &Args, subject: Subject, only: Option<Server>) -> Result<()> 
     if let Some(address) = &args.also {
         matrix.run(&drivers, address, address);
     }
-    report(&matrix)
+    matrix.report()
 }
 
 /// Runs the cases against each of the given Apache ZooKeeper releases in turn.
@@ -122,17 +122,9 @@ fn run_cases_on_releases(args: &Args, releases: &[&str]) -> Result<()> {
         let mut matrix = Matrix::new(Subject::Client, &cases);
         matrix.run(&drivers, version, running.server.address());
         matrix.accept_gaps(|case| gaps::reason(case, version));
-        failures.extend(report(&matrix).err().map(|error| format!("{version}: {error:#}")));
+        failures.extend(matrix.report().err().map(|error| format!("{version}: {error:#}")));
     }
     fail_if_any(&failures)
-}
-
-fn report(matrix: &Matrix) -> Result<()> {
-    let (passed, failed) = matrix.counts();
-    println!("{matrix}conformance: {passed} cells passed, {failed} failed");
-    step::count(passed, failed);
-    ensure!(failed == 0, "{failed} cells of the matrix failed");
-    Ok(())
 }
 
 impl Args {

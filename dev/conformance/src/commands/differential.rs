@@ -2,9 +2,9 @@
 
 use crate::differential::rules::{self, RULES, RuleCounts};
 use crate::differential::{Divergence, Program, find_divergence, generate, shrink};
-use crate::json_files;
 use crate::servers::{RunningServer, Server, can_run_zookeeper};
 use anyhow::{Result, ensure};
+use pinfold_cases::json_files;
 use std::num::ParseIntError;
 use std::ops::Range;
 use std::path::PathBuf;

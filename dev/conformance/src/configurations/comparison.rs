@@ -1,8 +1,8 @@
 //! Finds the differences between two servers' observations and matches them against `accepted.txt`.
 
 use super::probe::Observations;
-use crate::pattern::glob_matches;
 use anyhow::{Result, bail};
+use pinfold_cases::pattern::glob_matches;
 use serde::Serialize;
 use std::collections::BTreeSet;
 

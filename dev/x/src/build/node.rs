@@ -17,7 +17,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 /// The programs that are needed to build the Node package.
-pub(crate) const TOOLS: &[&str] = &["node", "npm"];
+pub const TOOLS: &[&str] = &["node", "npm"];
 
 /// Build the Node package in node/
 #[derive(clap::Args)]

@@ -12,7 +12,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 /// The tools that are needed to install packages from PyPI.
-pub(crate) const TOOLS: &[&str] = &[pinfold_prerequisites::PYTHON_VENV];
+pub const TOOLS: &[&str] = &[pinfold_prerequisites::PYTHON_VENV];
 
 /// The pip requirement for mypy, which checks the package's types and its stubs.
 pub const MYPY: &str = "mypy==2.5.0";

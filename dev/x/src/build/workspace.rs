@@ -18,9 +18,10 @@ const CLIPPY: &str = "clippy-driver";
 /// The package that gives every selection of packages the same features. See dev/features.
 const FEATURES: &str = "pinfold-features";
 
-/// The packages that `cargo x test` leaves to the extended tests.
-pub(crate) const HARNESSES: [&str; 8] = [
+/// The packages whose lints and tests `cargo x test` leaves to the extended level.
+pub(crate) const HARNESSES: [&str; 9] = [
     "pinfold-bench",
+    "pinfold-cases",
     "pinfold-chaos",
     "pinfold-conformance",
     "pinfold-demo",

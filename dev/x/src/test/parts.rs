@@ -29,7 +29,7 @@ pub(super) struct Part {
 /// The level that `cargo x test` runs.
 pub(super) const BASIC: &[Stage] = &[
     Stage { lanes: &[&[CLIPPY]], shared: &[] },
-    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE], shared: &[] },
+    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE], shared: &[JOBS] },
 ];
 
 /// The level that `cargo x test --extended` runs.
@@ -53,6 +53,8 @@ const PYTHON: Part = Part::new("python", "Test the Python package")
     .arguments_after("--");
 const NODE: Part =
     Part::new("node", "Test the Node package").runs("build node --test").arguments_after("--only");
+const JOBS: Part =
+    Part::new("jobs", "Run the shared job cases in Python and Node").runs("part jobs");
 const RUST: Part = Part::new("rust", "Run the unit and integration tests of the product")
     .runs("part rust")
     .arguments_after("--");

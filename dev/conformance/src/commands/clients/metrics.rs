@@ -1,8 +1,8 @@
 //! Checks that Pinfold reports the same `mntr` metrics as Apache ZooKeeper. A metric is exempt if
 //! the compatibility page lists it as missing.
 
-use crate::pattern::glob_matches;
 use anyhow::{Context, Result, ensure};
+use pinfold_cases::pattern::glob_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use xtask::build::workspace;

@@ -1,11 +1,14 @@
 //! Runs one case through one driver.
 
-use crate::case::{BurstLine, BurstOp, Case, Step, Subject, applies_to};
-use crate::driver::Driver;
+use crate::case::{BurstLine, BurstOp, Case, Mode, Step, Subject, applies_to};
+use crate::driver::{Driver, LINE_TIMEOUT};
 use crate::pattern::{Bindings, expand, expand_text, matches};
 use pinfold_testkit::relay::Relay;
 use serde_json::{Value, json};
 use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs `case` against the server at `hosts`.
 ///
@@ -18,8 +21,10 @@ pub(crate) fn run_case(
     hosts: &str,
     root: &str,
     (subject, case): (Subject, &Case),
+    mode: Mode,
 ) -> Result<(), String> {
-    let mut runner = Runner::new(driver, hosts, root, case.chroot && subject == Subject::Client);
+    let chroot = case.chroot && subject == Subject::Client;
+    let mut runner = Runner::new(driver, hosts, root, chroot, mode);
     if subject == Subject::Client {
         runner.create_root().map_err(|error| format!("cannot create {root}: {error}"))?;
     }
@@ -41,6 +46,7 @@ struct Runner<'a> {
     /// The relay between the clients and the server. It is started when a step first needs it.
     relay: Option<Relay>,
     root: String,
+    mode: Mode,
     /// Maps each client name in the case to the name that we send to the driver. The driver's names
     /// are unique for the lifetime of the driver.
     clients: HashMap<String, String>,
@@ -50,7 +56,13 @@ struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    fn new(driver: &'a mut Driver, hosts: &str, root: &str, chroot: bool) -> Runner<'a> {
+    fn new(
+        driver: &'a mut Driver,
+        hosts: &str,
+        root: &str,
+        chroot: bool,
+        mode: Mode,
+    ) -> Runner<'a> {
         let chroot = if chroot { root.to_owned() } else { String::new() };
         let bindings = Bindings::from([("root".into(), root.into())]);
         Runner {
@@ -59,6 +71,7 @@ impl<'a> Runner<'a> {
             chroot,
             relay: None,
             root: root.to_owned(),
+            mode,
             clients: HashMap::new(),
             labels: HashMap::new(),
             bindings,
@@ -77,7 +90,7 @@ impl<'a> Runner<'a> {
         match step {
             Step::Open { client, session_timeout_ms, auth, relayed } => {
                 let server =
-                    if relayed { self.relay()?.address().to_owned() } else { self.server.clone() };
+                    if *relayed { self.relay()?.address().to_owned() } else { self.server.clone() };
                 let hosts = server + &self.chroot;
                 self.open(client, &hosts, *session_timeout_ms, auth)
             }
@@ -91,6 +104,17 @@ impl<'a> Runner<'a> {
                 }
                 self.reply(client, id, ok.as_ref(), error.as_ref())
                     .map_err(|error| format!("{op} {args}: {error}"))
+            }
+            Step::Poll { client, op, args, ok, error } => {
+                let deadline = Instant::now() + LINE_TIMEOUT;
+                loop {
+                    let id = self.submit(client, op, args)?;
+                    let result = self.reply(client, id, ok.as_ref(), error.as_ref());
+                    if result.is_ok() || Instant::now() >= deadline {
+                        return result.map_err(|error| format!("{op} {args}: {error}"));
+                    }
+                    std::thread::sleep(POLL_INTERVAL);
+                }
             }
             Step::Send { client, op, args, label } => {
                 let id = self.submit(client, op, args)?;
@@ -130,7 +154,7 @@ impl<'a> Runner<'a> {
         self.clients.insert(client.to_owned(), name.clone());
         self.driver.send(&json!({
             "do": "open", "client": name, "hosts": hosts, "root": self.root,
-            "session_timeout_ms": timeout, "auth": auth,
+            "session_timeout_ms": timeout, "auth": auth, "mode": self.mode,
         }))?;
         self.expect(client, &json!({"state": "connected"}))
     }

@@ -10,27 +10,42 @@ use xtask::build::workspace;
 /// A scenario that lists the calls of each client and the output that the client must produce.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Case {
+pub struct Case {
     /// A short description, which also labels the case's row in the matrix.
-    pub(crate) name: String,
+    pub name: String,
     /// Whether the clients use the case's root znode as their chroot. Defaults to `true`. A case
     /// without a chroot refers to its root znode as `${root}`.
     #[serde(default = "default_chroot")]
     pub(crate) chroot: bool,
     /// The languages that have what the case needs. The default is all of them.
     pub(crate) languages: Option<Vec<String>>,
+    /// The case runs once in each of these modes. The default is only [`Mode::Server`].
+    #[serde(default = "default_modes")]
+    pub(crate) modes: Vec<Mode>,
     pub(crate) steps: Vec<Step>,
+}
+
+/// Where an App keeps its jobs: on the server, or in a test mode of Python and Node.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Mode {
+    Server,
+    Eager,
+    Recording,
 }
 
 /// A set of cases, with a driver of its own in each language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Subject {
+pub enum Subject {
+    /// The requests, watches and sessions of the client.
     Client,
+    /// The tasks, jobs and schedules of the App.
     Jobs,
 }
 
 impl Subject {
-    pub(crate) fn build_driver(self, language: &str) -> Result<Program> {
+    /// Builds the driver for `language`.
+    pub fn build_driver(self, language: &str) -> Result<Program> {
         match self {
             Subject::Client => languages::driver(language),
             Subject::Jobs => languages::job_driver(language),
@@ -38,11 +53,15 @@ impl Subject {
     }
 
     /// Loads the cases, sorted by file name.
-    pub(crate) fn load_cases(self) -> Result<Vec<Case>> {
+    pub fn load_cases(self) -> Result<Vec<Case>> {
         let folder = if self == Subject::Jobs { "cases/jobs" } else { "cases" };
         let files = json_files::read(&workspace::root().join("dev/conformance").join(folder))?;
         Ok(files.into_iter().map(|(_, case)| case).collect())
     }
+}
+
+fn default_modes() -> Vec<Mode> {
+    vec![Mode::Server]
 }
 
 fn default_chroot() -> bool {
@@ -93,6 +112,15 @@ pub(crate) enum Step {
         /// The languages in which the step is made, if their released behaviour differs.
         languages: Option<Vec<String>>,
     },
+    /// Repeats a call until its reply matches.
+    Poll {
+        client: String,
+        op: String,
+        #[serde(default)]
+        args: Value,
+        ok: Option<Value>,
+        error: Option<Value>,
+    },
     /// Makes a call without waiting. A later `Reply` step refers to the call by `label`.
     Send {
         client: String,
@@ -137,7 +165,7 @@ pub(crate) enum BurstLine {
 
 /// Returns `true` if a case or a step that lists `languages` applies to `language`.
 pub(crate) fn applies_to(languages: Option<&Vec<String>>, language: &str) -> bool {
-    languages.is_none_or(|all| all.iter().any(|it| it == language))
+    languages.is_none_or(|all| all.iter().any(|name| name == language))
 }
 
 #[cfg(test)]

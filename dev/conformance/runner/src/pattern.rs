@@ -9,16 +9,17 @@ pub(crate) type Bindings = HashMap<String, Value>;
 /// Matches `value` against `pattern`.
 ///
 /// An object matches if every field of the pattern is present and matches. An array must also have
-/// the same length. These strings are special:
+/// the same length. `{"$exactly": value}` matches only an equal value. These strings are special:
 ///
 /// - `$any` matches any value, including null.
 /// - `$set:name` matches any value and binds it to `name`.
 /// - `$eq:name` matches the value bound to `name`.
 /// - `$gt:name` matches an integer greater than the one bound to `name`.
 /// - `$int` matches any integer. Both integer patterns accept numbers and decimal strings.
+/// - `$like:text` matches a string in which each `*` of `text` stands for any characters.
 /// - `$time` matches a plausible Unix timestamp in milliseconds.
 ///
-/// In any other string, `${name}` expands to the value bound to `name`.
+/// In `$like` and in any other string, `${name}` expands to the value bound to `name`.
 ///
 /// # Errors
 /// Returns the path to the first difference, followed by the expected and actual values.
@@ -56,7 +57,8 @@ fn bind(pattern: &Value, value: &Value, bindings: &mut Bindings) {
 
 fn compare(pattern: &Value, value: &Value, bindings: &Bindings) -> Result<(), String> {
     match (pattern, value) {
-        (Value::Object(expected), Value::Object(actual)) => {
+        _ if pattern.get("$exactly") == Some(value) => Ok(()),
+        (Value::Object(expected), Value::Object(actual)) if !expected.contains_key("$exactly") => {
             match_object(expected, actual, bindings)
         }
         (Value::Array(expected), Value::Array(actual)) if expected.len() == actual.len() => {
@@ -100,6 +102,9 @@ fn match_special(text: &str, value: &Value, bindings: &Bindings) -> Result<(), S
         "$eq" => bindings.get(name) == Some(value),
         "$gt" => integer(value) > bindings.get(name).and_then(integer),
         "$int" => integer(value).is_some(),
+        "$like" => {
+            value.as_str().is_some_and(|actual| glob_matches(&expand_text(name, bindings), actual))
+        }
         "$time" => integer(value).is_some_and(|time| time > MIN_TIME_MS),
         _ => return Err(format!(": unknown pattern {text}")),
     };
@@ -145,7 +150,7 @@ pub(crate) fn expand_text(text: &str, bindings: &Bindings) -> String {
 }
 
 /// Returns `true` if `text` matches `pattern`, in which `*` matches any sequence of characters.
-pub(crate) fn glob_matches(pattern: &str, text: &str) -> bool {
+pub fn glob_matches(pattern: &str, text: &str) -> bool {
     let Some((prefix, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(text) = text.strip_prefix(prefix) else { return false };
     (0..=text.len()).filter_map(|at| text.get(at..)).any(|suffix| glob_matches(rest, suffix))
@@ -180,6 +185,13 @@ mod tests {
             expand(&json!({"data": {"$repeat": ["x", 3]}}), &bindings),
             json!({"data": "xxx"})
         );
+    }
+
+    #[test]
+    fn exactly_and_like_reject_other_values() {
+        let accepts = |pattern, value| matches(&pattern, &value, &mut Bindings::new()).is_ok();
+        assert!(!accepts(json!({"$exactly": {"done": 1}}), json!({"done": 1, "failed": 1})));
+        assert!(!accepts(json!("$like:*paused"), json!("resumed")));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 /// Parses the file at `path`, or every `*.json` file in it if `path` is a directory.
 ///
 /// Returns each value with the stem of its file name, sorted by file name.
-pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> Result<Vec<(String, T)>> {
+pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Vec<(String, T)>> {
     let mut files = vec![path.to_owned()];
     if path.is_dir() {
         let entries = path.read_dir().with_context(|| format!("cannot list {}", path.display()))?;

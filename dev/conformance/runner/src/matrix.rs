@@ -3,11 +3,13 @@
 use crate::case::{Case, Subject, applies_to};
 use crate::driver::Driver;
 use crate::runner::run_case;
+use anyhow::ensure;
 use std::fmt;
 use xtask::build::languages::Program;
+use xtask::step;
 
 /// A table of results with one row per case and one column per language and server.
-pub(crate) struct Matrix<'a> {
+pub struct Matrix<'a> {
     subject: Subject,
     cases: &'a [Case],
     /// The heading and the cells of each column.
@@ -25,12 +27,13 @@ enum Cell {
 }
 
 impl<'a> Matrix<'a> {
-    pub(crate) fn new(subject: Subject, cases: &'a [Case]) -> Matrix<'a> {
+    /// Creates a table without columns.
+    pub fn new(subject: Subject, cases: &'a [Case]) -> Matrix<'a> {
         Matrix { subject, cases, columns: Vec::new() }
     }
 
     /// Runs every case against the server at `address` and adds one column per driver.
-    pub(crate) fn run(&mut self, drivers: &[Program], server: &str, address: &str) {
+    pub fn run(&mut self, drivers: &[Program], server: &str, address: &str) {
         for driver in drivers {
             let heading = format!("{}/{server}", driver.language);
             eprintln!("running the cases for {heading}");
@@ -42,7 +45,7 @@ impl<'a> Matrix<'a> {
     ///
     /// If a case with a known limitation passed, this method marks it as failed. An unexpected pass
     /// means that the list of gaps is out of date.
-    pub(crate) fn accept_gaps(&mut self, reason: impl Fn(&str) -> Option<&'static str>) {
+    pub fn accept_gaps(&mut self, reason: impl Fn(&str) -> Option<&'static str>) {
         for (_, cells) in &mut self.columns {
             for (cell, case) in cells.iter_mut().zip(self.cases) {
                 let Some(reason) = reason(&case.name) else { continue };
@@ -54,12 +57,16 @@ impl<'a> Matrix<'a> {
         }
     }
 
-    /// Returns the numbers of passed and failed cells. Known gaps count as passed.
-    pub(crate) fn counts(&self) -> (usize, usize) {
+    /// Prints the table, counts its cells as tests, and fails if a cell failed. Known gaps pass.
+    pub fn report(&self) -> anyhow::Result<()> {
         let cells = self.columns.iter().flat_map(|(_, cells)| cells);
         let cells = cells.filter(|cell| !matches!(cell, Cell::NotApplicable));
         let failed = cells.clone().filter(|cell| matches!(cell, Cell::Failed(_))).count();
-        (cells.count() - failed, failed)
+        let passed = cells.count() - failed;
+        println!("{self}conformance: {passed} cells passed, {failed} failed");
+        step::count(passed, failed);
+        ensure!(failed == 0, "{failed} cells of the matrix failed");
+        Ok(())
     }
 }
 
@@ -97,7 +104,10 @@ fn run_column(subject: Subject, cases: &[Case], program: &Program, address: &str
         }
         let root = format!("/case-{subject:?}-{}-{index}", program.language);
         let result = match &mut driver {
-            Ok(driver) => run_case((driver, program.language), address, &root, (subject, case)),
+            Ok(driver) => case.modes.iter().try_for_each(|&mode| {
+                run_case((driver, program.language), address, &root, (subject, case), mode)
+                    .map_err(|error| format!("{mode:?} mode: {error}"))
+            }),
             Err(error) => Err(error.clone()),
         };
         if result.is_err() {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use xtask::build::languages::Program;
 
 /// The time to wait for a line before the case fails. Only a hung driver comes close to this limit.
-const LINE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const LINE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running driver. Dropping the value kills the process.
 pub(crate) struct Driver {

@@ -1,0 +1,31 @@
+//! `cargo x test jobs`: runs the job cases in Python and Node against Pinfold.
+//!
+//! Arguments select the cases whose name contains them.
+
+use anyhow::Result;
+use pinfold_cases::case::Subject;
+use pinfold_cases::matrix::Matrix;
+use pinfold_testkit::ServerProcess;
+use std::process::ExitCode;
+use xtask::build::{node, python, workspace};
+use xtask::step;
+
+fn main() -> ExitCode {
+    step::finish(run())
+}
+
+fn run() -> Result<()> {
+    let mut cases = Subject::Jobs.load_cases()?;
+    cases.retain(|case| std::env::args().skip(1).all(|text| case.name.contains(&text)));
+    let mut drivers = Vec::new();
+    for (language, tools) in [("python", python::TOOLS), ("node", node::TOOLS)] {
+        if !step::skip_without(tools, format!("the {language} job cases")) {
+            drivers.push(Subject::Jobs.build_driver(language)?);
+        }
+    }
+    let dir = tempfile::tempdir()?;
+    let server = ServerProcess::pinfold(&workspace::server_binary()?, dir.path(), 0)?;
+    let mut matrix = Matrix::new(Subject::Jobs, &cases);
+    matrix.run(&drivers, "pinfold", server.address());
+    matrix.report()
+}
