@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { test } from "node:test";
-import { App, currentTask, Schedules } from "../../index.mjs";
+import { App, currentTask } from "../../index.mjs";
 import { connect, hosts } from "../fixtures.mjs";
 
 let count = 0;
@@ -52,20 +52,4 @@ test("a worker that restarts under its ID gets a job that it declined before", a
   await next.worker({ id: "web-1" });
   events.emit("finish");
   assert.equal(await job.result(), "de");
-});
-
-test("an alias runs old jobs and takes over the schedule", async (t) => {
-  const [old, next] = versions(t);
-  const schedule = { everyMs: 3_600_000 };
-  const cleanUp = old.task("cleanUp", () => "old", { schedule });
-  const purge = next.task("purge", () => "new", { schedule, aliases: ["cleanUp"] });
-  assert.throws(() => next.task("cleanUp", () => {}), /"cleanUp" is defined twice/);
-  const schedules = new Schedules(await connect(t), old.root);
-  await (await old.worker()).stop();
-  const [before] = await schedules.list();
-  const { id } = await cleanUp.submit();
-  await next.worker();
-  assert.equal(await purge.job(id).result(), "new");
-  const after = (await schedules.list()).map(({ name, nextMs }) => [name, nextMs]);
-  assert.deepEqual(after, [["purge", before.nextMs]]);
 });

@@ -96,19 +96,6 @@ test("a time limit is retried whatever the handler then throws", async (t) => {
   assert.equal(await (await task.submit()).result(), "done");
 });
 
-inBothModes("an unlimited job has no last attempt", { maxAttempts: Infinity }, (app) => {
-  const seen = new Set();
-  const task = app.task("flaky", () => {
-    const { attempt, maxAttempts, isLastAttempt } = currentTask();
-    seen.add(`${maxAttempts} ${isLastAttempt}`);
-    assert.equal(attempt, 6);
-  });
-  return async () => {
-    await (await task.submit()).result();
-    assert.deepEqual([...seen], ["Infinity false"]);
-  };
-});
-
 inBothModes("middleware reads the arguments and the result", {}, (app) => {
   const seen = [];
   app.middleware(async (task, next) => {

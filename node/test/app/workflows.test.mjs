@@ -7,8 +7,15 @@ import * as search from "../../../examples/jobs/debounce.mjs";
 import * as billing from "../../../examples/jobs/failed-jobs.mjs";
 import * as crawler from "../../../examples/jobs/workflow.mjs";
 import { withApp, withEager, withRecording } from "../../dist/testing.js";
-import { App, currentTask, JobFailedError, JobFailure, TaskFailedError } from "../../index.mjs";
-import { failing, hosts } from "../fixtures.mjs";
+import {
+  App,
+  currentTask,
+  JobFailedError,
+  JobFailure,
+  TaskFailedError,
+  TaskQueue,
+} from "../../index.mjs";
+import { connect, failing, hosts } from "../fixtures.mjs";
 
 // The long form sets PINFOLD_FAN_OUTS=50, for 50 jobs with 200 parts each.
 const FAN_OUTS = Number(process.env.PINFOLD_FAN_OUTS ?? 3);
@@ -114,31 +121,6 @@ inBothModes("a returned output of another task is refused", (app, echo) => {
   return async () => {
     assert.equal(await resultOf(await echo.submit(1)), 1);
     await assert.rejects(resultOf(await secret.submit()), /is not a job of task "?echo/);
-  };
-});
-
-inBothModes("retry revives what failed because of the job", (app, echo) => {
-  let value = null;
-  const fragile = app.task("fragile", () => value.length, { maxAttempts: 1 });
-  const delegate = app.task("delegate", (id) => app.job(id).output);
-  const alerts = [];
-  const alert = app.task("alert", (failure) => alerts.push(failure));
-  return async () => {
-    const first = await fragile.submit();
-    const second = await echo.submit([first.output]);
-    const third = await echo.options({ after: [second], onFailure: alert }).submit(3);
-    const returned = await delegate.submit(second.id);
-    const reason = new RegExp(`^input ${first.id} failed: TypeError: `);
-    await assert.rejects(second.result(), { reason });
-    await assert.rejects(returned.result(), { errorType: "TypeError" });
-    await assert.rejects(third.result(), new RegExp(`input ${second.id} failed because input`));
-    await eventually(() => alerts.length > 0);
-    assert.deepEqual([alerts[0].id, alerts[0].name, alerts[0].cause], [third.id, "echo", "failed"]);
-    value = "ab";
-    assert.equal(await first.retry(), true);
-    const results = [first, second, third, returned].map((job) => job.result());
-    assert.deepEqual(await Promise.all(results), [2, [2], 3, [2]]);
-    assert.equal(await first.retry(), false);
   };
 });
 
@@ -251,28 +233,6 @@ test("progress is streamed until the job ends", async (t) => {
   assert.deepEqual([seen, (await job.info()).state], [steps, "done"]);
 });
 
-inBothModes("a later attempt finds the jobs that an earlier one has submitted", (app, echo) => {
-  const paid = [];
-  const pay = app.task("pay", (name) => paid.push(name) && name, { keepResultMs: false });
-  const payAll = app.task(
-    "pay all",
-    async () => {
-      const { attempt } = currentTask();
-      const names = attempt === 1 ? ["a", "b", "a"] : ["c", "b", "a", "a"];
-      const parts = await Promise.all(names.map((name) => pay.submit(name)));
-      if (attempt === 1) throw new Error("interrupted");
-      return (await echo.submit(parts.map((part) => part.output))).output;
-    },
-    { submitOnce: true, initialBackoffMs: 0 },
-  );
-  return async () => {
-    assert.deepEqual(await (await payAll.submit()).result(), ["c", "b", "a", "a"]);
-    assert.deepEqual(paid.sort(), ["a", "a", "b", "c"]);
-    await (await payAll.submit()).result();
-    assert.equal(paid.length, 8);
-  };
-});
-
 inBothModes("submitOnce ignores the order of keys, but not that of items", (app, echo) => {
   const seen = [];
   const handler = async () => {
@@ -337,35 +297,6 @@ inBothModes("an outcome is a result or a JobFailure", (app, echo) => {
   };
 });
 
-inBothModes("cancelling a workflow spares the jobs that others need", (app, echo) => async () => {
-  const [own, shared] = await app.remote("absent").submitMany([[], []]);
-  const report = await echo.submit([own.output, shared.output]);
-  const other = await echo.submit(shared.output);
-  assert.equal(await report.cancel({ workflow: true }), true);
-  const states = [report, own, shared, other].map(async (job) => (await job.info()).state);
-  assert.deepEqual(await Promise.all(states), ["cancelled", "cancelled", "waiting", "blocked"]);
-  assert.equal(await report.cancel("again", { workflow: true }), false);
-  await assert.rejects(report.cancel({ workflows: true }), invalid(/workflows/));
-});
-
-inBothModes("onFailure uses its task's options, and passes the error's type", (app) => {
-  const seen = [];
-  const note = (value) => void seen.push([currentTask().maxAttempts, value]);
-  const charge = app.task("charge", () => null.length, { maxAttempts: 1, onFailure: "alert" });
-  const alert = app.task("alert", ({ errorType }) => note(errorType), { maxAttempts: 7 });
-  const page = app.task("page", () => note("paged"), { key: "once" });
-  const fail = async (options) => {
-    await assert.rejects((await charge.options(options).submit()).result());
-    await eventually(async () => (await app.jobs()).every(({ finishedAt }) => finishedAt));
-  };
-  return async () => {
-    for (const onFailure of [undefined, alert.options({ maxAttempts: 9 }), page, page]) {
-      await fail({ onFailure });
-    }
-    assert.deepEqual(seen.flat(), [7, "TypeError", 9, "TypeError", 3, "paged"]);
-  };
-});
-
 for (const [loss, options] of [
   ["its key", { key: ({ id }) => id, replace: true }],
   ["its limits", { limitKey: ({ name }) => name, maxStarts: 1, periodMs: HOUR_MS }],
@@ -408,4 +339,14 @@ test("a scheduled job has submitOnce and the options of its onFailure task", asy
   const [id, maxAttempts] = await alerted;
   const own = (await app.jobs({ task: echo })).filter(({ args }) => args[0] === id);
   assert.deepEqual([own.length, maxAttempts], [1, 7]);
+});
+
+test("a replay keeps the ID of an input although no worker has seen its dependent", async (t) => {
+  const [app, echo] = newApp(t);
+  const first = await echo.submit(1);
+  const second = await echo.submit(first.output);
+  await first.cancel();
+  assert.equal(await new TaskQueue(await connect(t), app.root).replay(first.id), first.id);
+  await app.worker();
+  assert.equal(await second.result(), 1);
 });

@@ -116,22 +116,3 @@ def test_old_caller_reads_a_result_with_a_new_field(versions: Versions, before: 
         [found] = old.remote(find).submit().result()
     assert type(found) is before
     assert vars(found).items() <= {("to", "ann")}
-
-
-def test_alias_runs_old_jobs_and_takes_over_the_schedule(versions: Versions, hosts: str) -> None:
-    old, new = versions
-    cleanup = old.task(lambda: "old", name="cleanup")
-    purge = new.task(lambda: "new", name="purge", aliases=["cleanup"])
-    cleanup.schedule(every=3600)
-    purge.schedule(every=3600)
-    with pytest.raises(ValueError, match="task cleanup is already defined"):
-        new.task(lambda: None, name="cleanup")
-    with pinfold.Client(hosts) as client:
-        schedules = pinfold.Schedules(client, "/shop")
-        with old.worker():
-            [before] = schedules.list()
-        job = cleanup.submit()
-        with new.worker():
-            assert purge.job(job.id).result() == "new"
-            [after] = schedules.list()
-    assert (before.name, after.name, after.next_ms) == ("cleanup", "purge", before.next_ms)

@@ -3,47 +3,14 @@
 from __future__ import annotations
 
 import math
+from contextlib import closing
 from typing import Any
 
 import pytest
 from test_app import eventually
+from test_workflows import echo
 
 import pinfold
-
-
-def echo(value: int) -> int:
-    if value < 0:
-        raise ValueError("negative")
-    return value
-
-
-def test_results_are_limited_by_count_and_failed_jobs_by_time(hosts: str) -> None:
-    app = pinfold.App("/counted", hosts, keep_results=None, keep_failed=0.05, max_results=2)
-    task = app.task(echo, max_attempts=1)
-    with app.worker():
-        failed, jobs = task.submit(-1), []
-        for value in range(3):
-            jobs.append(task.submit(value))
-            assert jobs[-1].result() == value
-        with pinfold.Client(hosts) as client:
-            queue = pinfold.TaskQueue(client, app.root)
-            eventually(lambda: queue.status(failed.id) is None and queue.status(jobs[0].id) is None)
-        assert [job.result() for job in jobs[1:]] == [1, 2]
-    app.close()
-
-
-def test_task_overrides_the_retention_of_its_application(hosts: str) -> None:
-    for keep_results, gone, kept in [(None, False, None), (0.001, None, math.inf)]:
-        app = pinfold.App(f"/kept-{keep_results}", hosts, keep_results=keep_results)
-        task = app.task(echo)
-        with app.worker(), pinfold.Client(hosts) as client:
-            lasting = task.options(keep_result=kept).submit(1)
-            assert lasting.result() == 1
-            brief = task.options(keep_result=gone).submit(2)
-            queue = pinfold.TaskQueue(client, app.root)
-            eventually(lambda: queue.status(brief.id) is None)  # noqa: B023
-            assert lasting.result() == 1
-        app.close()
 
 
 @pytest.mark.parametrize(
@@ -59,3 +26,16 @@ def test_invalid_limit_names_its_option(options: dict[str, Any]) -> None:
 def test_invalid_retention_of_a_task_is_rejected(value: Any) -> None:
     with pytest.raises((TypeError, ValueError), match="task echo: keep_result"):
         pinfold.App("/shop").task(echo, keep_result=value)
+
+
+def test_submitter_is_warned_of_a_shorter_retention(
+    hosts: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    web = pinfold.App("/shop", hosts, keep_results=None, keep_failed=30)
+    workers = pinfold.App("/shop", hosts, keep_results=60, keep_failed=60)
+    workers.task(echo)
+    with closing(web), closing(workers):
+        web.task(echo).submit(1)
+        with workers.worker():
+            eventually(lambda: "set keep_results" in caplog.text)
+    assert "set keep_failed" not in caplog.text

@@ -131,22 +131,6 @@ def test_retry_on_is_rejected_where_it_cannot_apply(app: pinfold.App) -> None:
         app.remote("other", **options)
 
 
-@both_modes
-def test_unlimited_job_has_no_last_attempt(app: pinfold.App, running: Mode) -> None:
-    @app.task(max_attempts=math.inf)
-    def flaky(successful: int) -> None:
-        task = pinfold.current_task()
-        seen.add((task.max_attempts, task.is_last_attempt))
-        assert task.attempt == successful
-
-    seen: set[tuple[float, bool]] = set()
-    with running(app):
-        job = flaky.submit(6)
-        job.result(timeout=60)
-        assert (job.info().attempts, seen) == (6, {(math.inf, False)})
-        assert outcome(flaky.options(max_attempts=None).submit(6)) == (3, "AssertionError")
-
-
 def test_eager_mode_leaves_an_endless_job_waiting(app: pinfold.App) -> None:
     with testing.eager(app):
         job = app.task(lambda: 1 / 0, name="fail", max_attempts=math.inf).submit()

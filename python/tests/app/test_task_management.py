@@ -41,20 +41,6 @@ def states(task: pinfold.RemoteTask[..., Any]) -> dict[str, int]:
     return {name: count for name, count in counts.items() if count and name != "workers"}
 
 
-def test_pause_holds_one_task_and_its_aliases(app: pinfold.App, running: Mode) -> None:
-    held, other = app.task(echo, name="held", aliases=["former"]), app.task(echo)
-    with running(app):
-        held.pause()
-        jobs = [held.submit(1), app.remote("former").submit(2)]
-        assert other.submit(3).result() == 3
-        assert [it.info().waits_for for it in jobs] == ["held is paused", "former is paused"]
-        assert (states(held), states(other)) == ({"waiting": 2, "is_paused": True}, {"done": 1})
-        assert not app.counts().is_paused
-        held.resume()
-        assert [it.result() for it in jobs] == [1, 2]
-        assert states(held) == {"done": 2}
-
-
 def test_worker_stores_the_aliases_for_operators(app: pinfold.App, hosts: str) -> None:
     app.task(echo, aliases=["former"])
     with app.worker(), pinfold.Client(hosts) as client:
@@ -101,41 +87,6 @@ def test_aliases_share_the_limit_of_their_task(app: pinfold.App) -> None:
         finally:
             may_end.set()
         assert [it.result() for it in jobs] == [True, True]
-
-
-def test_limit_applies_to_waiting_jobs_until_it_is_removed(app: pinfold.App) -> None:
-    may_end = threading.Event()
-    hold = app.task(lambda: may_end.wait(), name="hold")
-    jobs = hold.submit_many([()] * 3)
-    hold.set_limit(max_running=1)
-    with app.worker():
-        try:
-            eventually(lambda: "limit of 1 running" in jobs[2].info().waits_for)
-            eventually(lambda: states(hold) == {"waiting": 2, "running": 1})
-            hold.set_limit(None)
-            eventually(lambda: states(hold) == {"running": 3})
-            assert hold.purge("waiting") == 0
-            assert hold.purge("running") == 3
-        finally:
-            may_end.set()
-    assert states(hold) == {}
-
-
-def test_submit_reports_an_existing_job_and_find_returns_it(app: pinfold.App, idle: Mode) -> None:
-    task = app.task(echo, key=lambda value: value, aliases=["former"])
-    with idle(app):
-        assert task.find(1) is None
-        jobs = [task.submit(1), task.submit(1), *task.submit_many([(2,), (1,), (2,)])]
-        assert [it.existed for it in jobs] == [False, True, False, True, True]
-        replacing = task.options(replace=True)
-        assert [replacing.submit(it).existed for it in (1, 3)] == [True, False]
-        assert not task.options(key=None).submit(1).existed
-        former = app.remote("former", key="old").submit()
-        app.remote("echo:a", key="b").submit()
-        found = [task.find(key) for key in ("1", 2, "old", "a:b")]
-        assert [it and it.id for it in found] == [jobs[0].id, jobs[2].id, former.id, None]
-        jobs[0].cancel()
-        assert not task.options(key_until="finished").submit(1).existed
 
 
 def test_one_of_many_concurrent_submits_creates_the_job(app: pinfold.App, hosts: str) -> None:
@@ -187,39 +138,6 @@ def test_purge_fails_the_jobs_that_wait_for_its_jobs(app: pinfold.App, running: 
         dependent = second.submit((purged := first.submit(1)).output)
         assert first.purge("waiting") == 1
         assert purged.id in failure(dependent).reason
-
-
-def test_failed_jobs_are_retried_and_purged_by_error(app: pinfold.App, running: Mode) -> None:
-    errors = {"down": ConnectionError, "bad": ValueError, "odd": KeyError}
-
-    def call(kind: str) -> None:
-        if kind in errors:
-            raise errors[kind]
-
-    task, other = (app.task(call, name=name, max_attempts=1) for name in ("task", "other"))
-    with running(app):
-        jobs = task.submit_many([("down",), ("down",), ("bad",), ("odd",)])
-        for job in [*jobs, other.submit("down")]:
-            failure(job)
-        errors.clear()
-        assert task.retry_failed(error_type="ConnectionError") == 2
-        assert [it.result() for it in jobs[:2]] == [None, None]
-        assert task.purge("failed", error_type="ValueError") == 1
-        assert (task.retry_failed(), jobs[3].result(), task.retry_failed()) == (1, None, 0)
-        assert (task.purge("done"), states(task), states(other)) == (3, {}, {"failed": 1})
-
-
-def test_run_now_ends_a_delay(app: pinfold.App, idle: Mode) -> None:
-    task, other = (app.task(echo, name=name, delay=3600) for name in ("task", "other"))
-    with idle(app):
-        job, *_ = task.submit_many([(1,), (2,), (3,)])
-        other.submit(4)
-        assert (job.run_now(), job.info().state, job.run_now()) == (True, "waiting", False)
-        assert (task.run_delayed(error_type="ValueError"), task.run_delayed()) == (0, 2)
-        assert (states(task), states(other)) == ({"waiting": 3}, {"delayed": 1})
-        task.purge("waiting")
-        with pytest.raises(pinfold.NoNodeError):
-            job.run_now()
 
 
 def test_asyncio_forms_end_a_backoff(app: pinfold.App) -> None:

@@ -3,7 +3,6 @@
 import asyncio
 import dataclasses
 import runpy
-from collections import Counter
 from fractions import Fraction
 from typing import Any
 
@@ -22,31 +21,6 @@ __all__ = ["app", "running"]
 @dataclasses.dataclass
 class Bill:
     customer: str
-
-
-def test_later_attempt_finds_the_jobs_of_an_earlier_one(app: pinfold.App, running: Mode) -> None:
-    billed: Counter[str] = Counter()
-    bill = app.task(lambda customer: billed.update([customer]) or customer, name="bill")
-    report = app.task(echo)
-
-    @app.task(submit_once=True, initial_backoff=0.001)
-    def bill_all() -> Any:
-        attempt = pinfold.current_task().attempt
-        # Equal calls are separate jobs, and the order of the calls may change.
-        customers = ["ann", "ann", "bob"] if attempt == 1 else ["cy", "bob", "ann", "ann"]
-        bills = bill.submit_many([(it,) for it in customers])
-        if attempt == 1:
-            raise ConnectionError
-        summary = report.submit([job.output for job in bills])
-        if attempt == 2:
-            raise ConnectionError
-        return summary.output
-
-    with running(app):
-        assert bill_all.submit().result() == ["cy", "bob", "ann", "ann"]
-        assert (billed, len(app.jobs(task=report))) == ({"ann": 2, "bob": 1, "cy": 1}, 1)
-        bill_all.submit().result()
-    assert billed == {"ann": 4, "bob": 2, "cy": 2}
 
 
 class Tags(pydantic.BaseModel):
@@ -146,39 +120,12 @@ def test_recording_lists_an_outcome_as_a_placeholder(app: pinfold.App) -> None:
     assert jobs[1].args[0] is first.outcome
 
 
-async def test_workflow_is_counted_and_cancelled_as_a_unit(app: pinfold.App, running: Mode) -> None:
-    task, absent = app.task(echo), app.remote("absent")
+async def test_asyncio_forms_cancel_and_count_a_workflow(app: pinfold.App, running: Mode) -> None:
+    task = app.task(echo)
     with running(app):
-        done, own, shared = task.submit(1), absent.submit(), absent.submit()
-        done.result()
-        last = task.submit([done.output, task.submit(own.output).output, shared.outcome])
-        other = task.submit(shared.output)
-        counts = last.workflow()
-        assert (counts.done, counts.waiting, counts.blocked, counts.failed) == (1, 2, 2, 0)
+        last = task.submit(app.remote("absent").submit().output)
         assert await last.cancel_async("enough", workflow=True)
-        states = [job.info().state for job in (last, own, shared, other)]
-        assert states == ["cancelled", "cancelled", "waiting", "blocked"]
-        assert (await last.workflow_async()).cancelled == 3
-        assert not last.cancel(workflow=True)
-        last.forget()
-        with pytest.raises(pinfold.NoNodeError):
-            last.workflow()
-
-
-def test_on_failure_task_has_its_own_options(app: pinfold.App, running: Mode) -> None:
-    seen = []
-    charge = app.task(lambda: 1 / 0, name="charge", max_attempts=1, on_failure="alert")
-
-    @app.task(max_attempts=10, key="charges")
-    def alert() -> None:
-        seen.append(pinfold.current_task().max_attempts)
-
-    with running(app):
-        for job in charge.submit_many([()] * 2):
-            failure(job)
-        failure(charge.options(on_failure=alert.options(max_attempts=20, key=None)).submit())
-        eventually(lambda: len(seen) == 2)
-        assert (sorted(seen), len(app.jobs(task=alert))) == ([10, 20], 2)
+        assert (await last.workflow_async()).cancelled == 2
 
 
 class ReleasedFailure(TypedDict):

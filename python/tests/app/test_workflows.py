@@ -8,7 +8,6 @@ import operator
 import os
 import pickle
 import runpy
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
@@ -135,26 +134,6 @@ def test_middleware_sees_a_returned_output_as_success(app: pinfold.App, running:
     with running(app):
         assert delegate.submit().result() == 7
     assert sorted(committed) == ["delegate", "echo"]
-
-
-def test_retry_revives_what_failed_because_of_the_job(app: pinfold.App, running: Mode) -> None:
-    is_fixed = threading.Event()
-    fragile = app.task(lambda: 1 / is_fixed.is_set(), name="fragile", max_attempts=1)
-    task = app.task(echo)
-    delegate = app.task(lambda id: app.job(id).output, name="delegate")
-    with running(app):
-        first = fragile.submit()
-        second = task.submit([first.output])
-        third, returned = task.options(after=[second]).submit(3), delegate.submit(second.id)
-        reason = f"input {first.id} failed: ZeroDivisionError: division by zero"
-        assert failure(second).reason == reason
-        assert failure(returned).reason == failure(third).reason
-        assert failure(third).reason == f"input {second.id} failed because {reason}"
-        assert failure(third).error_type == "ZeroDivisionError"
-        is_fixed.set()
-        assert first.retry()
-        assert [job.result() for job in (first, second, third, returned)] == [1, [1], 3, [1]]
-        assert not first.retry()
 
 
 def test_on_failure_follows_a_cancellation_and_a_failed_input(

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import logging
 import math
 import sys
+import threading
 import time
 import warnings
+from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
+from datetime import datetime
 from typing import Any
 
 import pinfold
+from pinfold import testing
 
 Json = dict[str, Any]
 
@@ -30,19 +35,64 @@ def keywords(options: Mapping[str, Any]) -> Json:
             value = keywords(given)
         elif name.endswith("key") and isinstance(given, dict):
             value = lambda *args, index=given["argument"]: args[index]  # noqa: E731
-        elif name.endswith("_ms") and not isinstance(given, bool):
+        elif name.endswith("_ms") and not isinstance(given, bool | None):
             value /= 1000
         converted["time_limit" if name == "start_to_close_ms" else name.removesuffix("_ms")] = value
     return converted
 
 
+def describe(record: Any) -> Json:
+    """Converts a record to the names and the units of the API table."""
+    fields = {field.name: getattr(record, field.name) for field in dataclasses.fields(record)}
+    if "every" in fields:
+        fields["every_ms"] = record.every and round(record.every * 1000)
+    return fields
+
+
+def encode(value: Any) -> object:
+    """Converts the times and read-only mappings in a reply to JSON."""
+    return value.isoformat() if isinstance(value, datetime) else dict(value)
+
+
 class Session:
     """One App, with its tasks and its worker."""
 
-    def __init__(self, root: str, hosts: str, options: Mapping[str, Any]) -> None:
-        self.app = pinfold.App(root, hosts, **keywords(options))
-        self.hosts, self.running = hosts, ExitStack()
+    def __init__(self, opened: Json, options: Mapping[str, Any]) -> None:
+        self.opened = opened
+        self.app = pinfold.App(opened["root"], opened["hosts"], **keywords(options))
+        self.running = ExitStack()
         self.tasks: dict[str, Any] = {}
+        self.jobs: dict[str, Any] = {}
+        self.runs: list[str] = []
+        self.repaired = threading.Event()
+        if opened["mode"] != "server":
+            self.running.enter_context(getattr(testing, opened["mode"])(self.app))
+
+    def part(self, name: str) -> str:
+        """The handler that fails until `repair` if its argument names an error."""
+        self.runs.append(name)
+        if name.endswith("Error") and not self.repaired.is_set():
+            raise type(name, (Exception,), {})("broken")
+        return name
+
+    def fan_out(self, attempts: list[Json]) -> object:
+        """The handler that submits other parts in each attempt."""
+        self.runs.append("fan_out")
+        number = pinfold.current_task().attempt
+        plan = attempts[number - 1]
+        parts = self.tasks["part"].submit_many([(name,) for name in plan["parts"]])
+        if plan["combine"]:
+            combined = self.tasks["echo"].submit([job.output for job in parts])
+            if number == len(attempts):
+                return combined.output
+        raise Flaky
+
+    def stuck(self) -> list[str]:
+        """The handler that ignores a cancellation."""
+        self.runs.append("start")
+        self.repaired.wait()
+        self.runs.append("end")
+        return self.runs
 
     def handlers(self) -> dict[str, Callable[..., object]]:
         """Returns the handlers that the cases can name."""
@@ -51,6 +101,12 @@ class Session:
             if (attempt := pinfold.current_task().attempt) < n:
                 raise Flaky
             return attempt
+
+        def unlimited(n: int) -> int:
+            task = pinfold.current_task()
+            if task.max_attempts != math.inf or task.is_last_attempt:
+                raise pinfold.Fatal("the attempts are limited")
+            return flaky(n)
 
         def fatal() -> None:
             raise pinfold.Fatal("fatal")
@@ -75,6 +131,11 @@ class Session:
             "context": context,
             "forward": lambda value: self.app.remote("echo").submit(value).output,
             "parent": parent,
+            "delegate": lambda job: self.app.job(job).output,
+            "unlimited": unlimited,
+            "part": self.part,
+            "fan_out": self.fan_out,
+            "stuck": self.stuck,
         }
 
     def define(self, args: Json) -> None:
@@ -91,63 +152,99 @@ class Session:
         task = self.tasks.get(args["task"]) or self.app.remote(args["task"])
         return task.options(**keywords(args["options"])) if "options" in args else task
 
-    def arguments(self, values: list[Any]) -> tuple[Any, ...]:
-        """Replaces the placeholders of a call with outputs."""
-        return tuple(
-            self.app.job(it["$output"]).output if isinstance(it, dict) and "$output" in it else it
-            for it in values
-        )
+    def job(self, args: Json) -> Any:
+        """Returns the job that a call names, through its task if the call names one."""
+        if "task" in args:
+            return self.task(args).job(args["job"])
+        return self.jobs.get(args["job"]) or self.app.job(args["job"])
 
-    def info(self, args: Json) -> Json:
-        """Describes a job once it has the state that the call waits for."""
-        while (info := self.app.job(args["job"]).info()).state != args.get("state", info.state):
-            time.sleep(0.01)
-        return {
-            it: getattr(info, it) for it in ("name", "state", "attempts", "cause", "error_type")
-        }
+    def resolve(self, value: Any) -> Any:
+        """Replaces the placeholders in a value with the App's objects."""
+        match value:
+            case {"$job": job}:
+                return self.jobs[job]
+            case {"$output": job}:
+                return self.jobs[job].output
+            case {"$outcome": job}:
+                return self.jobs[job].outcome
+            case {"$task": name}:
+                return self.task({**value, "task": name})
+            case dict():
+                return {name: self.resolve(item) for name, item in value.items()}
+            case list():
+                return [self.resolve(item) for item in value]
+        return value
 
     def manage(self, op: str, args: Json) -> Json:
-        """Runs the operations that only Python and Node have."""
+        """Runs the operations on a task or on the whole App."""
+        target = self.task(args) if isinstance(args.get("task"), str) else self.app
+        options = keywords(args.get("with", {}))
         match op:
             case "jobs":
                 return {"ids": [job.id for job in self.app.jobs(**args)]}
+            case "counts":
+                counts = describe(target.counts())
+                del counts["workers"]
+                return {"counts": {name: count for name, count in counts.items() if count}}
             case "find":
                 return {"id": getattr(self.task(args).find(args["key"]), "id", None)}
             case "purge":
-                return {"count": self.task(args).purge(args["state"])}
+                return {"count": self.task(args).purge(args["state"], **options)}
+            case "retry_failed" | "run_delayed":
+                return {"count": getattr(target, op)(**options)}
             case "schedules":
-                return {"names": [it.name for it in self.app.schedules()]}
+                return {"schedules": [describe(schedule) for schedule in self.app.schedules()]}
             case "add_schedule":
-                self.app.add_schedule(args["name"], self.task(args), **keywords(args["schedule"]))
-            case "task":
-                self.define(args)
+                self.app.add_schedule(args["name"], args["task"], **keywords(args["schedule"]))
+            case "remove_schedule":
+                return {"changed": self.app.remove_schedule(args["name"])}
             case _:
-                getattr(self.task(args), op)()
+                getattr(target, op)(**options)
         return {}
+
+    def call_job(self, op: str, args: Json) -> Json:
+        """Runs the operations on a job."""
+        method = getattr(self.job(args), op)
+        match op:
+            case "result":
+                return {"value": method()}
+            case "info":
+                while (info := method()).state != args.get("state", info.state):
+                    time.sleep(0.01)
+                return describe(info)
+            case "status":
+                return {"waits_for": method().waits_for}
+            case "workflow":
+                return describe(method())
+        return {"changed": method(**args.get("with", {}))}
 
     def call(self, op: str, args: Json) -> Json:
         """Runs an operation, and returns its reply."""
         match op:
+            case "task":
+                self.define(args)
             case "work":
                 for name in self.handlers().keys() - self.tasks.keys():
                     self.define({"name": name})
-                self.running.enter_context(self.app.worker(args.get("concurrency", 4)))
+                if self.opened["mode"] == "server":
+                    self.running.enter_context(self.app.worker(args.get("concurrency", 4)))
             case "stop":
                 self.running.close()
-            case "submit":
-                job = self.task(args).submit(*self.arguments(args.get("args", [])))
-                return {"id": job.id, "existed": job.existed}
+            case "repair":
+                self.repaired.set()
+            case "runs":
+                return {"runs": Counter(self.runs)}
+            case "submit" | "run":
+                job = self.task(args).submit(*args.get("args", []))
+                self.jobs[job.id] = job
+                value = job.result() if op == "run" else None
+                return {"id": job.id, "existed": job.existed, "value": value}
             case "submit_many":
-                jobs = self.task(args).submit_many(map(self.arguments, args["calls"]))
-                return {"ids": [job.id for job in jobs]}
-            case "result":
-                return {"value": self.app.job(args["job"]).result()}
-            case "info":
-                return self.info(args)
-            case "cancel" | "retry":
-                return {"changed": getattr(self.app.job(args["job"]), op)()}
+                jobs = self.task(args).submit_many(map(tuple, args["calls"]))
+                self.jobs.update({job.id: job for job in jobs})
+                return {"ids": [job.id for job in jobs], "existed": [job.existed for job in jobs]}
             case _:
-                return self.manage(op, args)
+                return self.call_job(op, args) if "job" in args else self.manage(op, args)
         return {}
 
     def close(self) -> None:
@@ -160,7 +257,7 @@ def answer(sessions: dict[str, Session], command: Json) -> Json:
     """Carries out a command, and returns the line to print."""
     name = command["client"]
     if command["do"] == "open":
-        sessions[name] = Session(command["root"], command["hosts"], {})
+        sessions[name] = Session(command, {})
         return {"state": "connected"}
     if command["do"] == "close":
         sessions.pop(name).close()
@@ -170,12 +267,13 @@ def answer(sessions: dict[str, Session], command: Json) -> Json:
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", RuntimeWarning)
             if op == "app":
-                sessions[name] = Session(session.app.root, session.hosts, args)
+                sessions[name] = Session(session.opened, args)
                 session.close()
-            reply = {} if op == "app" else session.call(op, args)
+            reply = {} if op == "app" else session.call(op, session.resolve(args))
     except (pinfold.Error, TypeError, ValueError) as error:
-        code = getattr(error, "name", "INVALID_ARGUMENT")
-        return {"id": command["id"], "error": {"name": code, "message": str(error)}}
+        failure = {field: getattr(error, field, None) for field in ("reason", "error_type")}
+        failure["name"] = getattr(error, "name", "INVALID_ARGUMENT")
+        return {"id": command["id"], "error": {**failure, "message": str(error)}}
     return {"id": command["id"], "ok": {**reply, "warnings": len(caught)}}
 
 
@@ -186,7 +284,8 @@ def main() -> None:
     for command in map(json.loads, sys.stdin):
         if command["do"] == "exit":
             return
-        print(json.dumps({"client": command["client"], **answer(sessions, command)}), flush=True)
+        line = {"client": command["client"], **answer(sessions, command)}
+        print(json.dumps(line, default=encode), flush=True)
 
 
 main()
