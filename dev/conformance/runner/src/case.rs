@@ -100,6 +100,7 @@ pub(crate) enum Step {
     State { client: String, state: String },
     /// Makes a call and expects its reply as the client's next line.
     Call {
+        #[serde(default = "default_client")]
         client: String,
         op: String,
         #[serde(default)]
@@ -114,6 +115,7 @@ pub(crate) enum Step {
     },
     /// Repeats a call until its reply matches.
     Poll {
+        #[serde(default = "default_client")]
         client: String,
         op: String,
         #[serde(default)]
@@ -141,7 +143,12 @@ pub(crate) enum Step {
     Close { client: String },
 }
 
-fn default_timeout() -> u32 {
+/// Returns the name of the App that the runner opens for each job case.
+pub(crate) fn default_client() -> String {
+    "app".to_owned()
+}
+
+pub(crate) fn default_timeout() -> u32 {
     10_000
 }
 

@@ -1,6 +1,8 @@
 //! Runs one case through one driver.
 
-use crate::case::{BurstLine, BurstOp, Case, Mode, Step, Subject, applies_to};
+use crate::case::{
+    BurstLine, BurstOp, Case, Mode, Step, Subject, applies_to, default_client, default_timeout,
+};
 use crate::driver::{Driver, LINE_TIMEOUT};
 use crate::pattern::{Bindings, expand, expand_text, matches};
 use pinfold_testkit::relay::Relay;
@@ -27,6 +29,8 @@ pub(crate) fn run_case(
     let mut runner = Runner::new(driver, hosts, root, chroot, mode);
     if subject == Subject::Client {
         runner.create_root().map_err(|error| format!("cannot create {root}: {error}"))?;
+    } else {
+        runner.open(&default_client(), hosts, default_timeout(), &[])?;
     }
     for (index, step) in case.steps.iter().enumerate() {
         if matches!(step, Step::Call { languages, .. } if !applies_to(languages.as_ref(), language))
