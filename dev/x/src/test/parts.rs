@@ -29,7 +29,7 @@ pub(super) struct Part {
 /// The level that `cargo x test` runs.
 pub(super) const BASIC: &[Stage] = &[
     Stage { lanes: &[&[CLIPPY]], shared: &[] },
-    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE], shared: &[JOBS] },
+    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE, &[JOBS]], shared: &[] },
 ];
 
 /// The level that `cargo x test --extended` runs.
