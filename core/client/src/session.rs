@@ -48,6 +48,7 @@ pub(crate) struct Session {
     watches: Watches,
     /// The highest zxid seen in a response.
     last_zxid: i64,
+    has_sent_handshake: bool,
     next_xid: i32,
     /// The index of the next host to try.
     next_host: usize,
@@ -84,6 +85,7 @@ impl Session {
             shared,
             chain,
             last_zxid: 0,
+            has_sent_handshake: false,
             next_xid: 1,
             next_host: 0,
             address: String::new(),

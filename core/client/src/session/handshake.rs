@@ -106,6 +106,11 @@ impl Session {
 
         let mut out = BytesMut::new();
         frame::write(&mut out, |out| request.encode(out));
+        let is_detecting = self.may_detect_early(address, &request);
+        if is_detecting {
+            version_detection::put_requests(&mut out, Vec::new(), None);
+        }
+        self.has_sent_handshake = true;
         let sent_at = shared.clock.send_time();
         stream.write_all(&out).await?;
         let body = stream.read_handshake(&mut input, MAX_HANDSHAKE).await?;
@@ -124,7 +129,20 @@ impl Session {
         // Store the session before any further step can fail, so that the next attempt resumes it.
         self.adopt_session(response, request.session_id != 0);
         self.record_contact(sent_at);
-        self.prepare_connection(address, stream, input).await
+        self.prepare_connection(address, stream, input, is_detecting).await
+    }
+
+    /// Returns `true` if version detection may share a round trip with the handshake.
+    ///
+    /// A server that closes a connection with unread requests resets it, which can discard its
+    /// response. Only the first attempt to create a session takes that risk, so the news of an
+    /// expiry is never lost. Credentials wait until the peer has shown that it is a server.
+    fn may_detect_early(&self, address: &str, request: &ConnectRequest) -> bool {
+        !self.has_sent_handshake
+            && request.session_id == 0
+            && self.versions.get(address).is_none()
+            && self.shared.config.options.sasl.is_none()
+            && !self.shared.identity.has_credentials()
     }
 
     /// Returns the request that resumes the session, or that creates one if there is none to
@@ -147,11 +165,13 @@ impl Session {
 
     /// Authenticates and detects the server's version. The session counts as connected only after
     /// both steps, because calls depend on its identity and on what the server supports.
+    /// `is_detecting` means that the requests of the detection have been sent.
     async fn prepare_connection(
         &mut self,
         address: &str,
         mut stream: Stream,
         mut input: BytesMut,
+        is_detecting: bool,
     ) -> std::io::Result<Attempt> {
         let shared = self.shared.clone();
         if let Some(sasl) = &shared.config.options.sasl {
@@ -164,8 +184,11 @@ impl Session {
         }
 
         let known = self.versions.get(address);
-        let credentials = shared.identity.credentials();
-        let detected = version_detection::detect(&mut stream, &mut input, credentials, known).await;
+        let mut out = BytesMut::new();
+        if !is_detecting {
+            version_detection::put_requests(&mut out, shared.identity.credentials(), known);
+        }
+        let detected = version_detection::detect(&mut stream, &mut input, out, known).await;
         let server_version = match self.versions.record(address, detected) {
             Ok(server_version) => server_version,
             Err(DetectionError::Unsupported(_)) => return Ok(Attempt::Reconnect),

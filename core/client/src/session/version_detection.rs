@@ -81,31 +81,45 @@ impl VersionCache {
     }
 }
 
-/// Sends the credentials and detects the server's version. `known` is the cached version, if any.
-pub(super) async fn detect(
-    stream: &mut Stream,
-    input: &mut BytesMut,
+/// Appends the credentials and the requests whose responses [`detect`] reads. `known` is the cached
+/// version, if any.
+pub(super) fn put_requests(
+    out: &mut BytesMut,
     credentials: Vec<(String, Bytes)>,
     known: Option<ServerVersion>,
-) -> Result<ServerVersion, DetectionError> {
-    let mut exchange = Exchange { stream, input, out: BytesMut::new(), last_xid: 0 };
+) {
     for (scheme, auth) in credentials {
         let record = AuthPacket { kind: 0, scheme, auth: Some(auth) };
-        wire::put(&mut exchange.out, XID_AUTH, OpCode::Auth, &record);
-    }
-    if known.is_some_and(|known| !known.supports(OpCode::AddWatch)) {
-        exchange.put(OpCode::Exists, &(CONFIG_PATH, false));
-        let has_config = exchange.response(ServerVersion::V3_4).await? == 0;
-        return Ok(if has_config { ServerVersion::V3_5 } else { ServerVersion::V3_4 });
+        wire::put(out, XID_AUTH, OpCode::Auth, &record);
     }
     // First, check whether the server runs ZooKeeper 3.4. This check cannot come later, because
     // servers older than 3.4.6 never respond to an unsupported request.
-    exchange.put(OpCode::Exists, &(CONFIG_PATH, false));
-    // Set a persistent watch, and then ask the server whether a data watch exists. A server that
-    // keeps only one watch per path answers yes.
-    exchange.put(OpCode::AddWatch, &("/", AddWatchMode::Persistent as i32));
-    exchange.put(OpCode::CheckWatches, &("/", WatcherType::Data as i32));
-    exchange.put(OpCode::RemoveWatches, &("/", WatcherType::Any as i32));
+    wire::put(out, 1, OpCode::Exists, &(CONFIG_PATH, false));
+    if may_add_watches(known) {
+        // Set a persistent watch, and then ask the server whether a data watch exists. A server
+        // that keeps only one watch per path answers yes.
+        wire::put(out, 2, OpCode::AddWatch, &("/", AddWatchMode::Persistent as i32));
+        wire::put(out, 3, OpCode::CheckWatches, &("/", WatcherType::Data as i32));
+        wire::put(out, 4, OpCode::RemoveWatches, &("/", WatcherType::Any as i32));
+    }
+}
+
+fn may_add_watches(known: Option<ServerVersion>) -> bool {
+    known.is_none_or(|known| known.supports(OpCode::AddWatch))
+}
+
+/// Detects the server's version. `out` has the output of [`put_requests`], unless that has been sent.
+pub(super) async fn detect(
+    stream: &mut Stream,
+    input: &mut BytesMut,
+    out: BytesMut,
+    known: Option<ServerVersion>,
+) -> Result<ServerVersion, DetectionError> {
+    let mut exchange = Exchange { stream, input, out };
+    if !may_add_watches(known) {
+        let has_config = exchange.response(ServerVersion::V3_4).await? == 0;
+        return Ok(if has_config { ServerVersion::V3_5 } else { ServerVersion::V3_4 });
+    }
     if exchange.response(ServerVersion::V3_4).await? == ErrorCode::NoNode.code() {
         return Err(DetectionError::Unsupported(ServerVersion::V3_4));
     }
@@ -126,7 +140,7 @@ pub(super) async fn detect(
     if known == Some(ServerVersion::V3_6) {
         return Ok(ServerVersion::V3_6);
     }
-    exchange.put(OpCode::WhoAmI, &());
+    wire::put(&mut exchange.out, 5, OpCode::WhoAmI, &());
     exchange.response(ServerVersion::V3_6).await?;
     Ok(ServerVersion::V3_7)
 }
@@ -137,16 +151,9 @@ struct Exchange<'a> {
     stream: &'a mut Stream,
     input: &'a mut BytesMut,
     out: BytesMut,
-    /// The xid of the most recent request.
-    last_xid: i32,
 }
 
 impl Exchange<'_> {
-    fn put(&mut self, op: OpCode, record: &impl serde::Serialize) {
-        self.last_xid += 1;
-        wire::put(&mut self.out, self.last_xid, op, record);
-    }
-
     /// Sends any buffered requests, and returns the error code of the next response.
     ///
     /// If the server does not support the request, this method fails and reports `fallback` as the
