@@ -7,6 +7,6 @@ pub use crate::client::inherited_acl::{InheritedAcl, has_default_acl};
 pub use crate::client::outage::{
     BoundWrites, bind_write, bind_writes, has_pending_calls, is_stalled,
 };
-pub use crate::client::watching::submit_with_watcher;
+pub use crate::client::watching::{submit_with_watcher, watch_tree_with_sequential_data};
 pub use crate::watches::watcher::{ReplacedWatches, Watcher, WatcherId};
 pub use pinfold_proto::internal::{HeadRange, TEMPORARY};

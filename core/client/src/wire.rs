@@ -5,11 +5,11 @@
 //! The tests in this module verify that.
 
 use bytes::{Bytes, BytesMut};
+use pinfold_proto::internal::EventData;
 use pinfold_proto::internal::{HeadRange, LIST_CAPABILITIES};
 use pinfold_proto::records::{
     ChildRange, Create2Response, CreateResponse, GetAclResponse, GetAllChildrenNumberResponse,
-    GetChildren2Response, GetEphemeralsResponse, RequestHeader, StatResponse, WATCH_WITH_DATA,
-    WhoAmIResponse,
+    GetChildren2Response, GetEphemeralsResponse, RequestHeader, StatResponse, WhoAmIResponse,
 };
 use pinfold_proto::{
     CreateMode, DecodeError, ErrorCode, MultiOpResult, MultiResponse, OpCode, Stat, WatcherEvent,
@@ -228,20 +228,20 @@ pub(crate) fn encode_with_data(
     out: &mut BytesMut,
     xid: i32,
     chroot: &str,
-    server_version: ServerVersion,
     request: &Request,
+    data: EventData,
 ) -> ReplyKind {
     match request {
         Request::Exists { path, watch } => {
-            put(out, xid, OpCode::Exists, &(&*to_server(chroot, path), watch, WATCH_WITH_DATA));
+            put(out, xid, OpCode::Exists, &(&*to_server(chroot, path), watch, data.tag()));
             ReplyKind::Exists
         }
         Request::AddWatch { path, mode } => {
-            let record = (&*to_server(chroot, path), *mode as i32, WATCH_WITH_DATA);
+            let record = (&*to_server(chroot, path), *mode as i32, data.tag());
             put(out, xid, OpCode::AddWatch, &record);
             ReplyKind::Done
         }
-        _ => encode(out, xid, chroot, server_version, request),
+        _ => encode(out, xid, chroot, ServerVersion::V3_9, request),
     }
 }
 

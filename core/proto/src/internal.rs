@@ -6,3 +6,4 @@ pub use crate::text::decode_text;
 
 pub use crate::capability::{LIST_CAPABILITIES, TEMPORARY};
 pub use crate::child_heads::{HEAD_PAGE_BYTES, Head, HeadData, HeadRange};
+pub use crate::event_data::EventData;

@@ -19,6 +19,7 @@ pub mod create_mode;
 pub mod digest_md5;
 pub mod error;
 pub mod event;
+mod event_data;
 pub mod frame;
 #[doc(hidden)]
 pub mod internal;

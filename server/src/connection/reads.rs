@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use pinfold_proto::internal::EventData;
 use pinfold_proto::internal::{HeadRange, TEMPORARY};
 use pinfold_proto::records::{
     ClientInfo, ErrorResponse, GetAclResponse, GetAllChildrenNumberResponse, GetChildrenResponse,
@@ -203,9 +204,9 @@ impl ReadContext<'_> {
         Ok(())
     }
 
-    fn request_data(&self, with_data: bool, path: &str) {
-        if with_data {
-            self.watches(|table| table.request_data(path, self.connection.id));
+    fn request_data(&self, with_data: Option<EventData>, path: &str) {
+        if let Some(data) = with_data {
+            self.watches(|table| table.request_data(path, self.connection.id, data));
         }
     }
 
@@ -232,7 +233,12 @@ impl ReadContext<'_> {
         Err(ErrorCode::QuotaExceeded)
     }
 
-    fn exists(&self, path: &str, watch: bool, with_data: bool) -> Result<(), ErrorCode> {
+    fn exists(
+        &self,
+        path: &str,
+        watch: bool,
+        with_data: Option<EventData>,
+    ) -> Result<(), ErrorCode> {
         // `exists` is the only read that validates its path.
         if path.contains('\0') {
             return Err(ErrorCode::BadArguments);

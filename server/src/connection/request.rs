@@ -1,6 +1,7 @@
 //! Decodes frames into requests and determines how each request is processed.
 
 use bytes::Bytes;
+use pinfold_proto::internal::EventData;
 use pinfold_proto::internal::{HeadRange, LIST_CAPABILITIES};
 use pinfold_proto::jute;
 use pinfold_proto::records::{
@@ -8,7 +9,7 @@ use pinfold_proto::records::{
     CreateRequest, CreateTtlRequest, DeleteRequest, ExistsRequest, GetAclRequest,
     GetAllChildrenNumberRequest, GetChildrenRequest, GetDataRequest, GetEphemeralsRequest,
     GetSaslRequest, ReconfigRequest, RemoveWatchesRequest, RequestHeader, SetAclRequest,
-    SetDataRequest, SetWatches, SetWatches2, SyncRequest, WATCH_WITH_DATA,
+    SetDataRequest, SetWatches, SetWatches2, SyncRequest,
 };
 use pinfold_proto::{
     Acl, AddWatchMode, CreateMode, DecodeError, ErrorCode, MultiOp, MultiRequest, OpCode,
@@ -65,7 +66,7 @@ pub(crate) enum Read {
     Exists {
         path: String,
         watch: bool,
-        with_data: bool,
+        with_data: Option<EventData>,
     },
     GetData {
         path: String,
@@ -99,7 +100,7 @@ pub(crate) enum Read {
     AddWatch {
         path: String,
         mode: AddWatchMode,
-        with_data: bool,
+        with_data: Option<EventData>,
     },
     CheckWatch {
         path: String,
@@ -452,7 +453,7 @@ fn node_read(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
             if !watch && rest.starts_with(&LIST_CAPABILITIES.to_be_bytes()) {
                 Read::Capabilities
             } else {
-                Read::Exists { path, watch, with_data: watch && asks_for_data(rest) }
+                Read::Exists { path, watch, with_data: EventData::parse(rest).filter(|_| watch) }
             }
         }
         OpCode::GetData => {
@@ -481,11 +482,6 @@ fn node_read(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
     })
 }
 
-/// Returns `true` if the bytes after a request are the extension [`WATCH_WITH_DATA`].
-fn asks_for_data(rest: &[u8]) -> bool {
-    rest.starts_with(&WATCH_WITH_DATA.to_be_bytes())
-}
-
 fn watch_request(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
     let kind = |kind| {
         let unknown = || DecodeError::Invalid(format!("unknown watch type {kind}"));
@@ -501,7 +497,7 @@ fn watch_request(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
         OpCode::AddWatch => {
             let (AddWatchRequest { path, mode }, rest) = jute::from_bytes_prefix(body)?;
             match AddWatchMode::from_i32(mode) {
-                Some(mode) => Read::AddWatch { path, mode, with_data: asks_for_data(rest) },
+                Some(mode) => Read::AddWatch { path, mode, with_data: EventData::parse(rest) },
                 None => return Err(DecodeError::Invalid(format!("unknown watch mode {mode}"))),
             }
         }

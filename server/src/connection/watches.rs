@@ -5,6 +5,7 @@ mod missed;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use pinfold_proto::internal::EventData;
 use pinfold_proto::{AddWatchMode, WatcherType};
 use pinfold_state::{TreeEvent, TreeEventKind};
 
@@ -18,6 +19,8 @@ const PERSISTENT: u8 = 2;
 const RECURSIVE: u8 = 4;
 /// The flag that asks for the data of each created znode. It modifies the other flags.
 const WITH_DATA: u8 = 8;
+/// The flag that asks for the data of sequential znodes only.
+const WITH_SEQUENTIAL_DATA: u8 = 16;
 /// The number of path bytes covered by one slot. Most paths are shorter than this.
 const BYTES_PER_SLOT: usize = 256;
 /// The memory for the index entries of a watched path, in bytes, without the path itself.
@@ -39,8 +42,8 @@ pub struct WatchTable {
     memory_limit: usize,
 }
 
-/// The connections to notify of an event, and whether each has asked for the znode's data.
-pub type Notified = BTreeMap<Watcher, bool>;
+/// The connections to notify of an event, each with the data that it has asked for.
+pub type Notified = BTreeMap<Watcher, Option<EventData>>;
 
 #[derive(Debug, Default)]
 struct WatchIndex {
@@ -163,12 +166,15 @@ impl WatchTable {
         }
     }
 
-    /// Notes that the connection's watches on `path` ask for the data of each created znode.
-    pub(crate) fn request_data(&mut self, path: &str, watcher: Watcher) {
+    /// Notes that the connection's watches on `path` ask for the data of created znodes.
+    pub(crate) fn request_data(&mut self, path: &str, watcher: Watcher, data: EventData) {
         if let Some(modes) =
             self.data.by_path.get_mut(path).and_then(|watchers| watchers.get_mut(&watcher))
         {
-            *modes |= WITH_DATA;
+            *modes |= match data {
+                EventData::All => WITH_DATA,
+                EventData::Sequential => WITH_SEQUENTIAL_DATA,
+            };
         }
     }
 
@@ -325,7 +331,7 @@ impl WatchIndex {
         let Some(watchers) = self.by_path.get_mut(path) else { return };
         let mut exhausted = Vec::new();
         watchers.retain(|watcher, modes| {
-            *notified.entry(*watcher).or_default() |= *modes & WITH_DATA != 0;
+            notify(notified, *watcher, *modes);
             *modes &= !STANDARD;
             if *modes & ANY == 0 {
                 exhausted.push(*watcher);
@@ -349,9 +355,19 @@ impl WatchIndex {
             at = parent;
             let watchers = self.by_path.get(at).into_iter().flatten();
             for (watcher, modes) in watchers.filter(|(_, modes)| **modes & RECURSIVE != 0) {
-                *notified.entry(*watcher).or_default() |= modes & WITH_DATA != 0;
+                notify(notified, *watcher, *modes);
             }
         }
+    }
+}
+
+/// Adds a watcher to `notified`. If several of its watches match, the widest request for data holds.
+fn notify(notified: &mut Notified, watcher: Watcher, modes: u8) {
+    let data = notified.entry(watcher).or_default();
+    if modes & WITH_DATA != 0 {
+        *data = Some(EventData::All);
+    } else if modes & WITH_SEQUENTIAL_DATA != 0 {
+        data.get_or_insert(EventData::Sequential);
     }
 }
 
@@ -373,10 +389,10 @@ mod tests {
         for watcher in 1..=3 {
             table.arm(OneShot::Data, "/a", watcher);
         }
-        table.request_data("/a", 2);
-        table.request_data("/a", 3);
+        table.request_data("/a", 2, EventData::All);
+        table.request_data("/a", 3, EventData::All);
         assert!(table.remove("/a", 3, WatcherType::Data));
-        assert_eq!(table.trigger(&event), Notified::from([(1, false), (2, true)]));
+        assert_eq!(table.trigger(&event), Notified::from([(1, None), (2, Some(EventData::All))]));
         assert_eq!(table.totals(), (0, 0, 0));
     }
 

@@ -273,7 +273,7 @@ impl Pipeline {
         if shared.environment.is_planted(Fault::WatchAfterReply) {
             let events = applied.events.clone();
             self.complete(&entry, applied, owner, deferred);
-            deliver(&shared, state, &events, &mut deferred.flush);
+            deliver(&shared, state, &entry.body, &events, &mut deferred.flush);
             return Ok(());
         }
         if applied.outcome == Outcome::Restored {
@@ -284,7 +284,7 @@ impl Pipeline {
         }
 
         // A client that watches the znode it writes must receive the event before the response.
-        deliver(&shared, state, &applied.events, &mut deferred.flush);
+        deliver(&shared, state, &entry.body, &applied.events, &mut deferred.flush);
         self.complete(&entry, applied, owner, deferred);
         Ok(())
     }

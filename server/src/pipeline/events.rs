@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use pinfold_proto::Perms;
-use pinfold_state::{StateMachine, TreeEvent, TreeEventKind, acl};
+use pinfold_proto::internal::EventData;
+use pinfold_proto::{CreateMode, Perms};
+use pinfold_state::{Body, Op, StateMachine, TreeEvent, TreeEventKind, acl};
 
 use crate::connection::{Connection, reply};
 use crate::shared::Shared;
@@ -13,11 +14,12 @@ use crate::statistics::Statistics;
 /// The size of the largest data that an event carries, in bytes.
 const MAX_EVENT_DATA: i32 = 4 << 10;
 
-/// Triggers the watches for `events`, appends the notifications to the watchers' output, and adds
-/// their connections to `flush`.
+/// Triggers the watches for the `events` of the entry with `body`, appends the notifications to the
+/// watchers' output, and adds their connections to `flush`.
 pub(super) fn deliver(
     Shared { connections, statistics, .. }: &Shared,
     state: &StateMachine,
+    body: &Body,
     events: &[TreeEvent],
     flush: &mut BTreeMap<u64, Arc<Connection>>,
 ) {
@@ -25,7 +27,10 @@ pub(super) fn deliver(
         return;
     }
     let mut watches = connections.watches();
+    let mut modes = create_modes(body);
     for event in events {
+        let is_sequential = event.kind == TreeEventKind::Created
+            && modes.next().is_some_and(CreateMode::is_sequential);
         let notified = watches.trigger(event);
         if notified.is_empty() {
             continue;
@@ -34,13 +39,14 @@ pub(super) fn deliver(
         count_watchers(statistics, event.kind, notified.len());
         let is_public = acl::allows(&event.acl, Perms::READ, &[]);
         let table = connections.table();
-        for (watcher, wants_data) in notified {
+        for (watcher, wanted) in notified {
             let Some(connection) = table.get(watcher) else { continue };
             // A watch must not leak information to a client that is not allowed to read the znode.
             if !is_public && !acl::allows(&event.acl, Perms::READ, &connection.auth()) {
                 continue;
             }
-            if !(wants_data && append_with_data(connection, state, event)) {
+            let wanted = wanted.filter(|wanted| *wanted == EventData::All || is_sequential);
+            if !wanted.is_some_and(|wanted| append_with_data(connection, state, event, wanted)) {
                 let encode =
                     || reply::event(reply::event_type(event.kind), &event.path, event.zxid);
                 connection.append_event(plain.get_or_insert_with(encode));
@@ -52,13 +58,33 @@ pub(super) fn deliver(
     }
 }
 
+/// Returns the modes of an entry's creates, which are in the order of its `Created` events.
+fn create_modes(body: &Body) -> impl Iterator<Item = CreateMode> {
+    let ops = match body {
+        Body::Request(op) => std::slice::from_ref(op),
+        Body::Multi(ops) => ops,
+        _ => &[],
+    };
+    ops.iter().filter_map(|op| match op {
+        Op::Create { flags, .. } => CreateMode::from_flags(*flags),
+        _ => None,
+    })
+}
+
 /// Appends the event for a created znode together with its data. Returns `false` if the client must
 /// read the data itself.
-fn append_with_data(connection: &Connection, state: &StateMachine, event: &TreeEvent) -> bool {
+fn append_with_data(
+    connection: &Connection,
+    state: &StateMachine,
+    event: &TreeEvent,
+    wanted: EventData,
+) -> bool {
     if event.kind == TreeEventKind::Created
         && connection.has_spare_room()
         && let Ok((data, stat)) = state.get_data(&event.path, &connection.auth())
         && stat.data_length <= MAX_EVENT_DATA
+        && (wanted == EventData::All
+            || connection.admit_paced_data(stat.data_length.unsigned_abs()))
     {
         connection.append(|out| reply::event_with_data(out, &event.path, data.as_ref(), &stat));
         return true;

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use pinfold_proto::internal::EventData;
 use pinfold_proto::{AddWatchMode, Stat, WatcherType};
 use tokio::sync::oneshot;
 
@@ -27,6 +28,19 @@ pub fn submit_with_watcher(
 ) -> Result<(), Error> {
     let call = client.sink_call(ticket, request, watcher.map(Box::new))?;
     if in_turn { client.shared().submit_in_turn(call) } else { client.shared().submit(call) }
+}
+
+/// Sets a recursive watch like [`Client::add_watch_with_data`], but asks only for the data of
+/// sequential nodes.
+pub fn watch_tree_with_sequential_data(
+    client: &Client,
+    path: &str,
+) -> impl Future<Output = Result<Watch, Error>> + Send + use<> {
+    let mode = AddWatchMode::PersistentRecursive;
+    let request = Request::AddWatch { path: path.to_owned(), mode };
+    let (pending, watch) =
+        client.watch_with_data(request, |_| Some(()), Some(EventData::Sequential));
+    async move { pending.await.map(|()| watch) }
 }
 
 impl Client {
@@ -105,18 +119,18 @@ impl Client {
         request: Request,
         convert: fn(Response) -> Option<T>,
     ) -> (Pending<T>, Watch) {
-        self.watch_with_data(request, convert, false)
+        self.watch_with_data(request, convert, None)
     }
 
     fn watch_with_data<T>(
         &self,
         request: Request,
         convert: fn(Response) -> Option<T>,
-        wants_data: bool,
+        event_data: Option<EventData>,
     ) -> (Pending<T>, Watch) {
         let shared = self.shared().into_owned();
         let id = shared.next_watch();
-        let (events, event_receiver) = event_channel(wants_data, self.auto_renew);
+        let (events, event_receiver) = event_channel(event_data, self.auto_renew);
         let (sender, receiver) = oneshot::channel();
         let watch = Some(Target::Channel(id, events));
         let call = Call { watch, ..self.call(request, Completion::Future(sender)) };
@@ -143,7 +157,7 @@ impl Client {
         mode: AddWatchMode,
     ) -> impl Future<Output = Result<Watch, Error>> + Send + use<> {
         let request = Request::AddWatch { path: path.to_owned(), mode };
-        let (pending, watch) = self.watch_with_data(request, |_| Some(()), true);
+        let (pending, watch) = self.watch_with_data(request, |_| Some(()), Some(EventData::All));
         async move { pending.await.map(|()| watch) }
     }
 
@@ -154,7 +168,7 @@ impl Client {
         path: &str,
     ) -> impl Future<Output = Result<(Option<Stat>, Watch), Error>> + Send + use<> {
         let request = Request::Exists { path: path.to_owned(), watch: true };
-        let (pending, watch) = self.watch_with_data(request, to_exists, true);
+        let (pending, watch) = self.watch_with_data(request, to_exists, Some(EventData::All));
         async move { Ok((pending.await?, watch)) }
     }
 }

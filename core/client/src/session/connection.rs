@@ -323,7 +323,12 @@ impl Session {
         watch: Option<Target>,
     ) -> bool {
         let server_version = connection.server_version;
-        let wants_data = matches!(&watch, Some(Target::Channel(_, sender)) if sender.wants_data);
+        let event_data = match &watch {
+            Some(Target::Channel(_, sender)) if server_version == ServerVersion::V3_9 => {
+                sender.event_data
+            }
+            _ => None,
+        };
         if let Some(target) = watch
             && let Some(kind) = request.watch_kind()
         {
@@ -354,10 +359,10 @@ impl Session {
                     Some(extension),
                     Request::GetChildren { path, .. } | Request::Exists { path, .. },
                 ) => wire::encode_extended(out, pending.xid, chroot, path, extension),
-                _ if wants_data && server_version == ServerVersion::V3_9 => {
-                    wire::encode_with_data(out, pending.xid, chroot, server_version, request)
-                }
-                _ => wire::encode(out, pending.xid, chroot, server_version, request),
+                _ => match event_data {
+                    Some(data) => wire::encode_with_data(out, pending.xid, chroot, request, data),
+                    None => wire::encode(out, pending.xid, chroot, server_version, request),
+                },
             };
         }
 

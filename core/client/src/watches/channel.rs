@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use pinfold_proto::Stat;
+use pinfold_proto::internal::EventData;
 use tokio::sync::mpsc;
 
 use crate::WatchEvent;
@@ -18,12 +19,12 @@ pub(crate) type Queued = (WatchEvent, Option<Box<NodeData>>);
 
 /// Creates a channel. It has no capacity of its own, because the watch table enforces the limit.
 pub(crate) fn event_channel(
-    wants_data: bool,
+    event_data: Option<EventData>,
     outlives_session: bool,
 ) -> (EventSender, EventReceiver) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let unread = Arc::<AtomicUsize>::default();
-    let sender = EventSender { sender, unread: unread.clone(), wants_data, outlives_session };
+    let sender = EventSender { sender, unread: unread.clone(), event_data, outlives_session };
     (sender, EventReceiver { receiver, unread })
 }
 
@@ -31,15 +32,15 @@ pub(crate) fn event_channel(
 pub(crate) struct EventSender {
     sender: mpsc::UnboundedSender<Queued>,
     unread: Arc<AtomicUsize>,
-    /// Whether the watch asks for the data of each created node.
-    pub(crate) wants_data: bool,
+    /// The created nodes whose data the watch asks for.
+    pub(crate) event_data: Option<EventData>,
     /// Whether the watch moves to the next session when this one expires.
     pub(crate) outlives_session: bool,
 }
 
 impl EventSender {
     pub(crate) fn send(&self, event: WatchEvent, data: Option<&NodeData>) {
-        let data = data.filter(|_| self.wants_data).cloned().map(Box::new);
+        let data = data.filter(|_| self.event_data.is_some()).cloned().map(Box::new);
         self.unread.fetch_add(event.weight(), Ordering::Relaxed);
         // Sending fails only if the `Watch` was dropped, in which case the event is not needed.
         drop(self.sender.send((event, data)));

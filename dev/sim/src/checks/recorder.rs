@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Bytes, BytesMut};
+use pinfold_proto::internal::EventData;
 use pinfold_proto::internal::HeadRange;
 use pinfold_proto::records::{
     ChildRange, ConnectRequest, ConnectResponse, ExistsRequest, GetChildrenRequest, GetDataRequest,
-    ReplyHeader, RequestHeader, WATCH_WITH_DATA,
+    ReplyHeader, RequestHeader,
 };
 use pinfold_proto::{ErrorCode, FrameDecoder, OpCode, XID_PING, jute};
 use serde::de::DeserializeOwned;
@@ -370,9 +371,7 @@ impl Checks {
 /// Decodes a request body. Clients only send valid requests, so a failure is a violation.
 pub(crate) fn decode<T: DeserializeOwned>(body: &Bytes) -> Result<T, String> {
     match jute::from_bytes_prefix::<T>(body) {
-        Ok((record, rest)) if rest.is_empty() || rest == WATCH_WITH_DATA.to_be_bytes() => {
-            Ok(record)
-        }
+        Ok((record, rest)) if rest.is_empty() || EventData::parse(rest).is_some() => Ok(record),
         _ => Err("cannot decode a request".to_owned()),
     }
 }

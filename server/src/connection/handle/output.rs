@@ -31,6 +31,11 @@ pub(super) const MAX_INLINE_BYTES: usize = 64 << 10;
 /// The amount of unsent output from which events no longer carry data, in bytes.
 const SPARE_BYTES: usize = 1 << 20;
 
+/// The rate at which events carry the data of sequential znodes, in bytes per second.
+const PACED_DATA_RATE: u32 = 64 << 10;
+/// How far that data may run ahead of its rate.
+const PACED_DATA_BURST: Duration = Duration::from_secs(1);
+
 /// The write half of a socket.
 pub(crate) trait Writer: AsyncWrite + fmt::Debug + Send + Unpin {}
 
@@ -85,6 +90,8 @@ pub(super) struct Buffer {
     sink: Option<Sink>,
     /// `true` if no further output will be sent, so all output is discarded.
     is_closed: bool,
+    /// The time at which a link of [`PACED_DATA_RATE`] would have carried all paced data.
+    paced_until: Instant,
 }
 
 impl Buffer {
@@ -102,6 +109,7 @@ impl Buffer {
             overrun: false,
             sink: None,
             is_closed: false,
+            paced_until: Instant::now(),
         }
     }
 
@@ -335,6 +343,21 @@ impl Connection {
     pub(crate) fn has_spare_room(&self) -> bool {
         let output = lock(&self.output);
         output.bytes.len() < SPARE_BYTES.min(output.limit / 4)
+    }
+
+    /// Accounts for `bytes` of optional data, unless the connection has had its share for now.
+    ///
+    /// Socket buffers hide a slow link from the server. Without this limit, a burst of creates
+    /// could delay the replies to the client's pings until it gives up its locks.
+    pub(crate) fn admit_paced_data(&self, bytes: u32) -> bool {
+        let now = Instant::now();
+        let mut output = lock(&self.output);
+        if output.paced_until > now + PACED_DATA_BURST {
+            return false;
+        }
+        let transfer_time = Duration::from_secs(bytes.into()) / PACED_DATA_RATE;
+        output.paced_until = output.paced_until.max(now) + transfer_time;
+        true
     }
 
     /// Returns `true` if there is output waiting to be sent.
