@@ -16,7 +16,7 @@ const REMEDY: &str = "to keep jobs exactly, use `pinfold backup` and `pinfold re
 /// The fields of a job's header that matter here. The header is the first line of its znode.
 #[derive(Deserialize)]
 struct Header {
-    /// Every job has this field, which tells it from another program's data.
+    /// Every job has this field, which distinguishes a job from another program's data.
     #[serde(rename = "attempt")]
     _attempt: u32,
     /// The delay in milliseconds. It is 0 for a job that waits for a point in time.
