@@ -8,18 +8,24 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Makes the standard library for `target` available, and returns the flags that rustc needs to
-/// find it. The library comes from rustup or, if that fails, from conda-forge.
+/// find it. A missing library is downloaded from conda-forge into the cache. With `CI=true`, rustup
+/// is tried first; it changes the installed toolchain, so elsewhere that is left to the user.
 pub(super) fn provide(target: Target) -> Result<Vec<String>> {
     let triple = target.triple();
     if Path::new(&rustc(&["--print", "target-libdir", "--target", &triple])?).is_dir() {
         return Ok(Vec::new());
     }
     eprintln!("installing the standard library for {target}");
-    let mut rustup = Command::new("rustup");
-    rustup.current_dir(workspace::root()).args(["target", "add", &triple]);
-    let Err(rustup_error) = step::output(&mut rustup) else { return Ok(Vec::new()) };
+    if pinfold_prerequisites::is_ci() {
+        let mut rustup = Command::new("rustup");
+        rustup.current_dir(workspace::root()).args(["target", "add", &triple]);
+        match step::output(&mut rustup) {
+            Ok(_) => return Ok(Vec::new()),
+            Err(error) => eprintln!("rustup failed, so trying conda-forge: {error:#}"),
+        }
+    }
     let root = from_conda_forge(target).with_context(|| {
-        format!("neither rustup ({rustup_error:#}) nor conda-forge provided rust-std for {target}")
+        format!("cannot get rust-std from conda-forge; run `rustup target add {triple}`")
     })?;
     Ok(vec![format!("--sysroot={}", root.display())])
 }
