@@ -99,10 +99,14 @@ impl Caller {
         let is_local_host = headers.get(HOST).is_none() || text(&HOST).is_some_and(is_loopback);
         let is_forwarded = PROXY_HEADERS.iter().any(|name| headers.contains_key(name))
             || text(&SITE).is_some_and(|site| !["same-origin", "none"].contains(&site));
-        let origin = match address.is_loopback() {
-            true if is_local_host && !is_forwarded => Origin::Local,
-            false if !is_forwarded => Origin::Remote,
-            _ => Origin::Forwarded,
+        let origin = if is_forwarded {
+            Origin::Forwarded
+        } else if !address.is_loopback() {
+            Origin::Remote
+        } else if is_local_host {
+            Origin::Local
+        } else {
+            Origin::Forwarded
         };
         let authorization = headers.get(AUTHORIZATION).filter(|value| !value.is_empty());
         let authorization = authorization.map(|value| config::text::decode(value.as_bytes()));

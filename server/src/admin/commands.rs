@@ -154,7 +154,9 @@ async fn fields(name: &str, shared: &Shared, mode: &str, query: &Query) -> Resul
     Ok(match name {
         "configuration" => configuration(shared),
         "connection_stat_reset" => {
-            connections.all().iter().for_each(|client| client.traffic.reset());
+            for client in &connections.all() {
+                client.traffic.reset();
+            }
             Vec::new()
         }
         "connections" => clients::connections(connections, clients::detailed),

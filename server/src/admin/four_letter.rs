@@ -82,7 +82,9 @@ impl Word {
             "conf" => configuration(shared),
             "cons" => clients::connections(&shared.connections),
             "crst" => {
-                shared.connections.all().iter().for_each(|client| client.traffic.reset());
+                for client in &shared.connections.all() {
+                    client.traffic.reset();
+                }
                 "Connection stats reset.\n".to_owned()
             }
             "dirs" => directory_sizes(&shared.config),
@@ -196,8 +198,8 @@ fn membership(shared: &Shared) -> String {
 fn configuration(shared: &Shared) -> String {
     let config = &shared.config;
     let (min, max) = config.session_timeouts_ms();
-    let secure = config.tls.listen.as_deref().unwrap_or("");
-    let (port, secure) = (port(&config.listen), port(secure));
+    let secure = port(config.tls.listen.as_deref().unwrap_or(""));
+    let port = port(&config.listen);
     let [snapshots, log] = data_directories(config);
     let (id, membership) =
         if config.is_distributed() { (shared.id, membership(shared)) } else { (0, String::new()) };

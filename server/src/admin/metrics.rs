@@ -226,7 +226,9 @@ fn quotas(set: &mut MetricSet, shared: &Shared) {
         let Some(name) = namespace(&quota.path) else { continue };
         let values = [quota.max_nodes, quota.max_bytes, quota.nodes, quota.bytes];
         let sums = sums.entry(name.to_owned()).or_default();
-        sums.iter_mut().zip(values).for_each(|(sum, values)| *sum = sum.saturating_add(values));
+        for (sum, values) in sums.iter_mut().zip(values) {
+            *sum = sum.saturating_add(values);
+        }
     }
     let names = [
         "quota_count_limit_per_namespace",

@@ -88,7 +88,9 @@ impl Transfer {
                 &format!("method not allowed; use {method}"),
             );
             let allowed = HeaderValue::from_str(method.as_str());
-            allowed.into_iter().for_each(|value| drop(response.headers_mut().insert(ALLOW, value)));
+            if let Some(value) = allowed {
+                response.headers_mut().insert(ALLOW, value);
+            }
             return response;
         }
         if shared.mode().is_none() {
@@ -189,7 +191,8 @@ async fn restore(shared: &Shared, request: Request<Incoming>) -> Result<Reply, H
         Err((StatusCode::PAYLOAD_TOO_LARGE, _)) => Err(too_large()),
         received => received,
     }?;
-    let (live, wall_ms) = (shared.state().snapshot(), shared.environment.wall_ms());
+    let live = shared.state().snapshot();
+    let wall_ms = shared.environment.wall_ms();
     // This also validates the snapshot before it is replicated to any server's log.
     let prepare = move || prepare_restore(&received, &live, wall_ms);
     let prepared = shared.environment.offload(prepare).await.map_err(internal_error)?;

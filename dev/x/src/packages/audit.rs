@@ -32,7 +32,8 @@ pub(super) fn check(path: &Path, artifact: Artifact, target: Target) -> Result<(
         .and_then(|()| check_interface(&binary, artifact, target))
         .with_context(|| format!("{name} is not fit for {target}"))?;
     let version = binary.minimum_version.map(|(major, minor)| format!(", needs {major}.{minor}"));
-    let (exports, libraries) = (binary.exports.len(), &binary.libraries);
+    let exports = binary.exports.len();
+    let libraries = &binary.libraries;
     eprintln!("  {name}: {exports} exports, loads {libraries:?}{}", version.unwrap_or_default());
     Ok(())
 }
@@ -124,13 +125,15 @@ mod tests {
     #[test]
     fn each_flaw_of_a_library_is_reported() {
         assert_eq!(verdict(|_| {}), "ok");
-        assert!(verdict(|it| it.architecture = Architecture::X86_64).contains("X86_64"));
-        assert!(verdict(|it| it.libraries.push("/opt/libz.dylib".into())).contains("/opt/libz"));
-        assert!(verdict(|it| it.minimum_version = Some((26, 0))).contains("(26, 0)"));
-        assert!(verdict(|it| it.minimum_version = None).contains("None"));
-        assert!(verdict(|it| it.is_signed = false).contains("signature"));
-        assert!(verdict(|it| it.name = Some("/tmp/lib.dylib".into())).contains("/tmp/lib"));
-        assert!(verdict(|it| it.exports.extend(["mi_free".into()])).contains("mi_free"));
+        assert!(verdict(|binary| binary.architecture = Architecture::X86_64).contains("X86_64"));
+        assert!(
+            verdict(|binary| binary.libraries.push("/opt/libz.dylib".into())).contains("/opt/libz")
+        );
+        assert!(verdict(|binary| binary.minimum_version = Some((26, 0))).contains("(26, 0)"));
+        assert!(verdict(|binary| binary.minimum_version = None).contains("None"));
+        assert!(verdict(|binary| binary.is_signed = false).contains("signature"));
+        assert!(verdict(|binary| binary.name = Some("/tmp/lib.dylib".into())).contains("/tmp/lib"));
+        assert!(verdict(|binary| binary.exports.extend(["mi_free".into()])).contains("mi_free"));
     }
 
     #[test]

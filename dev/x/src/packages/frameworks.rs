@@ -70,7 +70,8 @@ fn test_python(job: &Job) -> Result<()> {
     // The tests of the outbox also run producers and relays in Node.
     node::prepare()?;
     let modules = third_party::node_modules("pg", &[PG])?;
-    let (postgres, mysql) = (Postgres::newest()?, Installation::conda_forge("mysql", MYSQL)?);
+    let postgres = Postgres::newest()?;
+    let mysql = Installation::conda_forge("mysql", MYSQL)?;
     let path = std::env::var_os("PATH").unwrap_or_default();
     let databases = [postgres.programs().to_owned(), mysql.programs];
     let path = std::env::join_paths(databases.into_iter().chain(std::env::split_paths(&path)))?;
@@ -96,7 +97,8 @@ fn pip_install(interpreter: &Path) -> Command {
 /// Compiles the Fastify example with `--strict`, and runs its test.
 fn test_fastify(job: &Job) -> Result<()> {
     node::prepare()?;
-    let (dir, package) = (job.dir("fastify")?, workspace::root().join("node"));
+    let dir = job.dir("fastify")?;
+    let package = workspace::root().join("node");
     let modules = job.dir("fastify/node_modules")?;
     let fastify = third_party::node_modules("fastify", &[FASTIFY])?.join("fastify");
     files::symlink(&fastify, &modules.join("fastify"))?;

@@ -75,14 +75,16 @@ pub(super) fn test_ensemble(job: &Job) -> Result<()> {
         servers[leader].wait_until(is_leader)?;
         write(&programs[0], &servers[follower], &format!("/leader-{leader}"))?;
         let expected = digest(&servers[follower])?;
-        servers[leader].wait_until(|server| digest(server).is_ok_and(|it| it == expected))?;
+        servers[leader]
+            .wait_until(|server| digest(server).is_ok_and(|actual| actual == expected))?;
     }
     Ok(())
 }
 
 /// Starts a server whose configuration, data and log are in `dir`.
 fn spawn(program: &Path, dir: &Path, members: &str) -> Result<ServerProcess> {
-    let (port, config) = (free_port(), dir.join("zoo.cfg"));
+    let port = free_port();
+    let config = dir.join("zoo.cfg");
     let data = dir.join("data");
     fs::write(
         &config,

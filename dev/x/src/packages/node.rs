@@ -204,7 +204,10 @@ mod tests {
         let fields = |triple: &str| {
             let target = Target::ALL.into_iter().find(|target| target.triple() == triple).unwrap();
             let manifest = platform_manifest(target).unwrap();
-            json!(["os", "cpu", "libc", "scripts", "optionalDependencies"].map(|it| &manifest[it]))
+            json!(
+                ["os", "cpu", "libc", "scripts", "optionalDependencies"]
+                    .map(|field| &manifest[field])
+            )
         };
         let alpine = json!([["linux", WINDOWS_ADVICE], ["arm64"], ["musl"], null, null]);
         assert_eq!(fields("aarch64-unknown-linux-musl"), alpine);

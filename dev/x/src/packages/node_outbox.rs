@@ -40,7 +40,8 @@ pub(super) fn test(job: &Job) -> Result<()> {
     let package = workspace::root().join("node");
     run_tests(&package.join("test/databases/outbox.mjs"))?;
 
-    let (dir, modules) = (job.dir("adapters")?, job.dir("adapters/node_modules")?);
+    let dir = job.dir("adapters")?;
+    let modules = job.dir("adapters/node_modules")?;
     for name in ["pg", "knex", "kysely", "postgres", "prisma", "@prisma"] {
         files::symlink(&drivers.join(name), &modules.join(name))?;
     }
@@ -55,7 +56,8 @@ pub(super) fn test(job: &Job) -> Result<()> {
     step::run(prisma.env("CHECKPOINT_DISABLE", "1"))?;
     run_tests(&dir.join("adapters.test.mjs"))?;
 
-    let (dir, modules) = (job.dir("drizzle")?, job.dir("drizzle/node_modules")?);
+    let dir = job.dir("drizzle")?;
+    let modules = job.dir("drizzle/node_modules")?;
     for name in ["pg", "drizzle-orm", "@types"] {
         files::symlink(&drivers.join(name), &modules.join(name))?;
     }

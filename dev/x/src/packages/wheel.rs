@@ -88,7 +88,8 @@ pub(super) fn build(job: &Job, abi: PythonAbi) -> Result<()> {
     let description = dir.join(format!("pinfold-{VERSION}.dist-info/WHEEL"));
     let text = fs::read_to_string(&description)?;
     let fields: Vec<&str> = text.lines().filter(|line| !line.starts_with("Tag:")).collect();
-    let tags = platform_tags(job).into_iter().map(|it| format!("Tag: {}\n", tag(abi, &it)));
+    let tags =
+        platform_tags(job).into_iter().map(|platform| format!("Tag: {}\n", tag(abi, &platform)));
     fs::write(description, format!("{}\n{}", fields.join("\n"), String::from_iter(tags)))?;
 
     let mut wheel = toolchain::tool("wheel")?;

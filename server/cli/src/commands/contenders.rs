@@ -80,7 +80,9 @@ async fn contenders(client: &Client, path: &str) -> Result<Vec<Contender>, Failu
         // The semaphore's znodes do not store the number of permits. However, a client writes its
         // data only after it acquires a permit, so we treat every entry with data as a holder.
         found = Semaphore::new(client.clone(), path, 1).participants().await?;
-        found.iter_mut().for_each(|entry| entry.holds = !entry.data.is_empty());
+        for entry in &mut found {
+            entry.holds = !entry.data.is_empty();
+        }
     }
     let elections =
         [ElectionLayout::Pinfold, ElectionLayout::CuratorLatch, ElectionLayout::CuratorSelector];
@@ -198,6 +200,8 @@ fn format_details(details: &Value, queue: &[Contender]) -> String {
         };
         text += &format!("it is ephemeral and owned by session {session} ({client})\n");
     }
-    queue.iter().for_each(|entry| text += &format!("  {entry}\n"));
+    for entry in &queue {
+        text += &format!("  {entry}\n");
+    }
     text
 }

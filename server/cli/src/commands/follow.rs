@@ -178,7 +178,8 @@ impl Mirror {
     }
 
     fn renew_sessions(&mut self) {
-        (self.source, self.target.client) = (self.source.living(), self.target.client.living());
+        self.source = self.source.living();
+        self.target.client = self.target.client.living();
     }
 
     /// Copies the whole tree and then, unless `once` is set, each change. Returns `Continue` if the
@@ -222,7 +223,8 @@ impl Mirror {
             let Target { access, known, .. } = &self.target;
             let mut found = FoundTree::new();
             let read = read_changes(&self.source, access, known, &mut found, paths).await?;
-            let is_gone = |path: &&String| found.get(*path).is_none_or(|it| it.stat.is_ephemeral());
+            let is_gone =
+                |path: &&String| found.get(*path).is_none_or(|znode| znode.stat.is_ephemeral());
             let deleted = self.target.subtrees(read.iter().filter(is_gone));
             found.retain(|path, _| !deleted.contains(path));
             keep_copyable(&mut found, |path| known.contains_key(path) && !deleted.contains(path))?;
@@ -255,7 +257,8 @@ impl Mirror {
             tokio::try_join!(read_tree(&self.source, &progress), self.target.read_tree(&progress))?;
         drop(progress);
         let access = &self.target.access;
-        let stale = source.iter().filter(|(_, it)| it.has_stale_listing && is_final(access, it));
+        let stale =
+            source.iter().filter(|(_, znode)| znode.has_stale_listing && is_final(access, znode));
         let stale: BTreeSet<_> = stale.map(|(path, _)| path.clone()).collect();
         read_changes(&self.source, access, &Tree::new(), &mut source, stale).await?;
         keep_copyable(&mut source, |_| false)?;
@@ -264,7 +267,9 @@ impl Mirror {
         let warning = include_skips(&mut source);
         if self.target.known.is_empty() {
             check_acls(&self.target.client, &source).await?;
-            warning.into_iter().for_each(crate::print_error);
+            if let Some(warning) = warning {
+                crate::print_error(warning);
+            }
         }
         self.target.replace(source, target).await
     }

@@ -95,7 +95,9 @@ pub(crate) async fn guard(arguments: &Guard) -> Result<u8, Failure> {
             biased;
             read = pinfold.read_exact(&mut message) => match (read, u64::from_ne_bytes(message)) {
                 (Ok(_), DETACH) => {
-                    watchdog.iter_mut().for_each(Watchdog::dismiss);
+                    if let Some(watchdog) = &mut watchdog {
+                        watchdog.dismiss();
+                    }
                     return Ok(0);
                 }
                 (Ok(_), ms) => deadline = Some(Duration::from_millis(ms)),

@@ -375,10 +375,10 @@ async fn supervise(
                 // We report this case as a lost lock or lost leadership, not as a normal exit of
                 // the program.
                 let is_killed = status.signal() == Some(Signal::KILL.as_raw());
-                return Ok(match is_killed && !hold.is_held() && stop_signal.is_none() {
-                    true => Outcome::Lost(hold.lost().await),
-                    false => Outcome::Program(status),
-                });
+                if is_killed && !hold.is_held() && stop_signal.is_none() {
+                    return Ok(Outcome::Lost(hold.lost().await));
+                }
+                return Ok(Outcome::Program(status));
             }
             reason = hold.lost() => {
                 program.stop(grace_period(client)).await;

@@ -457,7 +457,9 @@ async fn find(Find { root, key, name, json, session }: &Find) -> Result<u8, Fail
         let mut found = queue.find_job(&names, key).await?;
         if found.is_none() {
             let holder = queue.holder_of(key).await?;
-            found = holder.filter(|it| name.is_none() || names.contains(&it.1)).map(|it| it.0);
+            found = holder
+                .filter(|(_, function)| name.is_none() || names.contains(function))
+                .map(|(task, _)| task);
         }
         let Some(task) = found else {
             let hint = if name.is_none() { "; for the job of an App, pass --task" } else { "" };

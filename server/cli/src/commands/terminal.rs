@@ -111,11 +111,12 @@ impl Terminal {
             Ok(Signal::SIGTSTP) => suspend(self.take_back()),
             Ok(Signal::SIGTTIN | Signal::SIGTTOU) => {
                 if !self.lend() {
-                    match getsid(Some(getppid())) == getsid(None) {
-                        true => suspend(true),
+                    if getsid(Some(getppid())) == getsid(None) {
+                        suspend(true);
+                    } else {
                         // The parent script has exited, so no shell will ever bring this job to the
                         // foreground.
-                        false => drop(killpg(self.program, Signal::SIGHUP)),
+                        let _ = killpg(self.program, Signal::SIGHUP);
                     }
                 }
             }

@@ -93,7 +93,9 @@ impl fmt::Display for BackupSummary {
 pub(super) fn backup(out: &mut Output, args: &Backup, folder: &Path) -> Result<bool, OfflineError> {
     restrict_backup(&args.directory, folder);
     extend(out, args, folder).inspect_err(|_| {
-        args.metrics_file.iter().for_each(|path| record_failure(folder, path));
+        if let Some(path) = &args.metrics_file {
+            record_failure(folder, path);
+        }
     })
 }
 
@@ -131,10 +133,14 @@ fn extend(
     };
     drop(copying);
     copy_id(directory, folder)?;
-    ending.gaps.into_iter().chain(report.warnings).for_each(warn);
+    for warning in ending.gaps.into_iter().chain(report.warnings) {
+        warn(warning);
+    }
     let written = time_at(&select(&inspect(folder)?, None, None)?.view, report.summary.last);
     let data_time = served.max(written).map(|time| time.min(Timestamp::now()));
-    staleness(directory, is_running, data_time, started).into_iter().for_each(warn);
+    if let Some(warning) = staleness(directory, is_running, data_time, started) {
+        warn(warning);
+    }
     if resolve(folder).starts_with(resolve(directory)) {
         let folder = folder.display();
         let directory = directory.display();

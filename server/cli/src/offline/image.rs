@@ -98,7 +98,9 @@ impl Image {
 
     fn rebuild_and_warn(view: &Inspection, at: Option<u64>) -> Result<Image, OfflineError> {
         let (image, warnings) = retry_read(|| Image::rebuild(view, at))?;
-        warnings.into_iter().for_each(warn);
+        for warning in warnings {
+            warn(warning);
+        }
         Ok(image)
     }
 

@@ -19,13 +19,14 @@ pub(crate) fn inspect(directory: &Path) -> Result<Inspection, OfflineError> {
     let opened = retry_read(|| Inspection::open(Arc::new(OsFileSystem), directory));
     let opened = opened.map_err(|error| match &error {
         Error::Io { source, .. } if matches!(source.kind(), NotFound | NotADirectory) => {
-            let cause = match directory.is_dir() {
-                true if directory.join("version-2").is_dir() => {
-                    "it holds Apache ZooKeeper's data, which `pinfold import --zookeeper` converts"
-                }
-                true => "it has no file pinfold.id",
-                false if directory.exists() => "it is a file",
-                false => "it does not exist",
+            let cause = if !directory.exists() {
+                "it does not exist"
+            } else if !directory.is_dir() {
+                "it is a file"
+            } else if directory.join("version-2").is_dir() {
+                "it holds Apache ZooKeeper's data, which `pinfold import --zookeeper` converts"
+            } else {
+                "it has no file pinfold.id"
             };
             let path = directory.display();
             OfflineError::Other(format!("{path} is not a Pinfold data directory: {cause}"))
@@ -138,7 +139,9 @@ pub(crate) fn dump(out: &mut Output, dir: &Path, from: u64, to: u64) -> Result<b
 /// Returns an error if records are missing between the newest snapshot and the end of the log.
 fn check_ends(directory: &Inspection) -> Result<(), OfflineError> {
     for view in views(directory) {
-        check_log(&view)?.gaps.into_iter().for_each(warn);
+        for warning in check_log(&view)?.gaps {
+            warn(warning);
+        }
     }
     Ok(())
 }

@@ -80,7 +80,8 @@ struct Version {
 
 impl Version {
     fn read(directory: &Inspection, range: &RestorableRange, index: u64) -> Version {
-        let record = directory.within(range).records_up_to(index, 1).pop().map(|it| it.record);
+        let record =
+            directory.within(range).records_up_to(index, 1).pop().map(|stored| stored.record);
         let snapshot = range.snapshots.iter().find(|id| id.index == index);
         let term = record.as_ref().map(|record| record.term).or(snapshot.map(|id| id.term));
         Version { term, record }

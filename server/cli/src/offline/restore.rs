@@ -108,7 +108,9 @@ impl fmt::Display for RestoreSummary {
         writeln!(f, "Any write after zxid {zxid} is lost, even if it was acknowledged.")?;
         write!(f, "Sequence numbers and task IDs skip {skipped_sequences} values, ")?;
         writeln!(f, "or half of what a counter has left below 2^31 if that is less.")?;
-        if let (Some(committed), Some(index)) = (point.committed, point.index) {
+        if let Some(committed) = point.committed
+            && let Some(index) = point.index
+        {
             writeln!(
                 f,
                 "Other servers may have had such writes. If several survived, restore the one \
@@ -150,7 +152,9 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
         Some(opened) => load_directory(opened, args)?,
         None => load_snapshot_file(source)?,
     };
-    point.warnings.iter().for_each(warn);
+    for warning in &point.warnings {
+        warn(warning);
+    }
     let zxid = format!("{:#x}", state.last_zxid());
     if args.expire_sessions {
         state.close_all_sessions();

@@ -211,7 +211,9 @@ fn compare_sessions(
 ) -> Result<bool, OfflineError> {
     let mut same = true;
     let mut pairs: BTreeMap<i64, (Option<&Session>, Option<&Session>)> = BTreeMap::new();
-    left.sessions().iter().for_each(|(id, session)| pairs.entry(id).or_default().0 = Some(session));
+    for (id, session) in left.sessions().iter() {
+        pairs.entry(id).or_default().0 = Some(session);
+    }
     for (id, session) in right.sessions().iter() {
         pairs.entry(id).or_default().1 = Some(session);
     }

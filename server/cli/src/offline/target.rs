@@ -52,7 +52,7 @@ impl NewDataDir {
         let log_lock = roots.get(1).map(|root| root.join("log").join(LOCK_FILE));
         let files = [roots[0].join(LOCK_FILE), roots[0].join("pinfold.restoring")];
         let files: Vec<PathBuf> = log_lock.into_iter().chain(files).collect();
-        let missing = files.iter().flat_map(|file| file.ancestors()).filter(|it| !it.exists());
+        let missing = files.iter().flat_map(|file| file.ancestors()).filter(|path| !path.exists());
         let mut created: Vec<PathBuf> = missing.map(Path::to_owned).collect();
         created.sort_by(|a, b| b.cmp(a));
         created.dedup();

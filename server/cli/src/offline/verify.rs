@@ -43,7 +43,9 @@ impl RangeLine {
 impl fmt::Display for RangeLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "range {}: records {} to {}", self.range, self.first, self.last)?;
-        if let (Some(first), Some(last)) = (&self.first_time, &self.last_time) {
+        if let Some(first) = &self.first_time
+            && let Some(last) = &self.last_time
+        {
             write!(f, ", {first} to {last}")?;
         }
         self.zxid.iter().try_for_each(|zxid| write!(f, ", ends at zxid {zxid}"))
@@ -79,7 +81,9 @@ pub(super) fn verify(out: &mut Output, folder: &Path) -> Result<bool, OfflineErr
     for (listed, view) in (1..).zip(views(&directory)) {
         check_files(&view, &mut findings)?;
         if let Some(ending) = findings.note(check_log(&view))? {
-            ending.gaps.into_iter().chain(ending.torn).for_each(warn);
+            for warning in ending.gaps.into_iter().chain(ending.torn) {
+                warn(warning);
+            }
         }
         let found = view.survey()?;
         if let Some(range) = view.scope()
@@ -128,7 +132,8 @@ impl Findings {
 /// Verifies the checksums of every file. A file that a running server has purged is skipped.
 fn check_files(view: &Inspection, findings: &mut Findings) -> Result<(), OfflineError> {
     for id in view.snapshots()? {
-        let read = view.snapshot(id).and_then(|mut blocks| blocks.try_for_each(|it| it.map(drop)));
+        let read =
+            view.snapshot(id).and_then(|mut blocks| blocks.try_for_each(|block| block.map(drop)));
         if view.snapshots()?.contains(&id) {
             findings.note(read.map_err(OfflineError::from))?;
         }

@@ -171,7 +171,12 @@ pub(crate) fn export(
     let version_dir = directory.join(files::VERSION_DIR);
     // An interrupted export leaves only the temporary file, which this run replaces.
     let temporary = version_dir.join("snapshot.tmp");
-    if fs::read_dir(&version_dir).into_iter().flatten().flatten().any(|it| it.path() != temporary) {
+    if fs::read_dir(&version_dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|entry| entry.path() != temporary)
+    {
         return Err(other_error(format!(
             "{} is not empty; choose another directory",
             version_dir.display()
@@ -199,7 +204,9 @@ pub(crate) fn export(
     });
     written.map_err(|error| error_at(&path, error))?;
     hand_over(directory, &created, owner.as_ref())?;
-    requirements::warnings(&state).into_iter().for_each(warn);
+    for warning in requirements::warnings(&state) {
+        warn(warning);
+    }
     let is_resumable =
         |(id, session): &(i64, &pinfold_state::Session)| session.password == password(*id);
     let sessions = state.sessions().len();

@@ -29,7 +29,8 @@ pub(super) fn wait_for_standalone_peer(config: &mut Config) {
         let found_tx = found_tx.clone();
         // A name lookup has no time limit, so each server gets a thread that can be left behind.
         thread::spawn(move || {
-            if server_status((&*member.host, port)).is_ok_and(|it| it.contains("Mode: standalone"))
+            if server_status((&*member.host, port))
+                .is_ok_and(|status| status.contains("Mode: standalone"))
             {
                 let _ = found_tx.send(member.id);
             }

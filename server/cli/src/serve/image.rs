@@ -89,7 +89,9 @@ impl ImageVariables {
         self.lists_servers = self.unused.contains_key(SERVERS);
         let mut lines = vec![(PLACE, "tickTime=2000".to_owned())];
         lines.push((PLACE, format!("dataDir={}", Config::default().data_dir.display())));
-        for (name, key) in SETTINGS.into_iter().filter(|it| sets_data_dir || it.0 != DATA_DIR) {
+        for (name, key) in
+            SETTINGS.into_iter().filter(|(name, _)| sets_data_dir || *name != DATA_DIR)
+        {
             let value = self.unused.remove(name);
             lines.extend(value.map(|value| (name, format!("{key}={}", value.replace('\n', " ")))));
         }
@@ -102,7 +104,8 @@ impl ImageVariables {
         let text: String = lines.iter().map(|(_, line)| format!("{line}\n")).collect();
         let mut config = Config::parse(&text, PLACE);
         if let Err(ServerError::Setting { place, key, .. }) = &mut config
-            && let Some((name, _)) = lines.iter().rfind(|it| it.1.starts_with(&format!("{key}=")))
+            && let Some((name, _)) =
+                lines.iter().rfind(|(_, line)| line.starts_with(&format!("{key}=")))
         {
             (*name).clone_into(place);
         }

@@ -117,7 +117,9 @@ pub(crate) struct WorkArgs {
 impl WorkArgs {
     /// Returns the name of the application or of its program, for messages.
     pub(super) fn name(&self) -> String {
-        self.exec.as_ref().map_or_else(|| self.application.clone(), |it| it.display().to_string())
+        self.exec
+            .as_ref()
+            .map_or_else(|| self.application.clone(), |program| program.display().to_string())
     }
 
     pub(super) fn processes(&self) -> usize {

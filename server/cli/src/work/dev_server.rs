@@ -90,7 +90,9 @@ pub(super) fn start(hosts: &str) -> Result<DevServer, Failure> {
         Failure::System(format!("--dev: {error}{remedy}"))
     })?;
     tracing::info!("serving on {}; the data is deleted when this command exits", server.address());
-    if let (Some(console), Some(login)) = (server.admin_address(), login) {
+    if let Some(console) = server.admin_address()
+        && let Some(login) = login
+    {
         tracing::info!("open the console at http://{console}/console and log in with {login}");
     }
     Ok(DevServer { server, _data: data })

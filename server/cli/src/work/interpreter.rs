@@ -45,7 +45,8 @@ pub(super) fn complete_name(application: &str) -> String {
         return application.to_owned();
     }
     let stems = [source.to_owned(), format!("{}/index", source.trim_end_matches('/'))];
-    let mut files = stems.iter().flat_map(|stem| NODE_EXTENSIONS.map(|it| format!("{stem}{it}")));
+    let mut files =
+        stems.iter().flat_map(|stem| NODE_EXTENSIONS.map(|extension| format!("{stem}{extension}")));
     let file = files.find(|file| Path::new(file).is_file());
     format!("{}{}", file.as_deref().unwrap_or(source), &application[source.len()..])
 }
@@ -80,7 +81,9 @@ pub(super) async fn command_line(arguments: &WorkArgs) -> Result<Vec<OsString>, 
     }
     if let Some(file) = file {
         let mut program = vec![arguments.node.clone().into()];
-        program.extend(arguments.inspect.as_ref().map(|it| format!("--inspect={it}").into()));
+        program.extend(
+            arguments.inspect.as_ref().map(|address| format!("--inspect={address}").into()),
+        );
         program.extend([find_node_child(arguments, file).await?, application.into()]);
         return Ok(program);
     }

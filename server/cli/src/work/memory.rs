@@ -134,7 +134,8 @@ fn choose_victim(shares: &[Share], shared: u64, budget: u64) -> Option<ChildId> 
     let private: u64 = shares.iter().map(|share| share.private).sum();
     // A file on tmpfs outlives its writer. Killing idle children for it would never end.
     let is_candidate = |share: &&Share| share.is_busy || private > budget;
-    let largest = shares.iter().filter(is_candidate).max_by_key(|it| it.private + it.shared)?;
+    let largest =
+        shares.iter().filter(is_candidate).max_by_key(|share| share.private + share.shared)?;
     (private + shared > budget).then_some(largest.id)
 }
 

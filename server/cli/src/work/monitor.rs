@@ -94,7 +94,9 @@ impl Monitor {
 
     /// Exports zeros for the application's tasks, so that their first failure is an increase.
     pub(super) fn declare_tasks(&self, names: &[&String]) {
-        self.lock().iter_mut().for_each(|it| it.tasks.declare(names));
+        if let Some(mut observations) = self.lock() {
+            observations.tasks.declare(names);
+        }
     }
 
     pub(super) fn is_enabled(&self) -> bool {
@@ -102,28 +104,40 @@ impl Monitor {
     }
 
     pub(super) fn declare_outboxes(&self, root: &str, tables: &[String]) {
-        self.lock().iter_mut().for_each(|it| it.outboxes = OutboxMetrics::new(root, tables));
+        if let Some(mut observations) = self.lock() {
+            observations.outboxes = OutboxMetrics::new(root, tables);
+        }
     }
 
     /// Replaces the counts of the outbox at this position. `None` means that counting has failed.
     pub(super) fn record_outbox(&self, outbox: usize, stats: Option<OutboxStats>) {
-        self.lock().iter_mut().for_each(|it| it.outboxes.record(outbox, stats));
+        if let Some(mut observations) = self.lock() {
+            observations.outboxes.record(outbox, stats);
+        }
     }
 
     pub(super) fn record_receipts(&self, reach: Option<Duration>) {
-        self.lock().iter_mut().for_each(|it| it.outboxes.receipt_reach = reach);
+        if let Some(mut observations) = self.lock() {
+            observations.outboxes.receipt_reach = reach;
+        }
     }
 
     pub(super) fn record_start(&self, task: &str, waited: Duration) {
-        self.lock().iter_mut().for_each(|it| it.tasks.record_start(task, waited));
+        if let Some(mut observations) = self.lock() {
+            observations.tasks.record_start(task, waited);
+        }
     }
 
     pub(super) fn record_outcome(&self, task: &str, outcome: &'static str, ran: Duration) {
-        self.lock().iter_mut().for_each(|it| it.tasks.record_outcome(task, outcome, ran));
+        if let Some(mut observations) = self.lock() {
+            observations.tasks.record_outcome(task, outcome, ran);
+        }
     }
 
     pub(super) fn record_restart(&self, reason: &'static str) {
-        self.lock().iter_mut().for_each(|it| *it.restarts.entry(reason).or_default() += 1);
+        if let Some(mut observations) = self.lock() {
+            *observations.restarts.entry(reason).or_default() += 1;
+        }
     }
 }
 

@@ -88,20 +88,24 @@ impl Outboxes {
     }
 
     pub(super) fn on_exit(&mut self, child: ChildId) {
-        self.children.retain(|it| *it != child);
-        self.pending.values_mut().for_each(|query| query.asked.retain(|it| *it != child));
+        self.children.retain(|other| *other != child);
+        for query in self.pending.values_mut() {
+            query.asked.retain(|other| *other != child);
+        }
         self.hasten_unasked();
     }
 
     fn hasten_unasked(&mut self) {
         let unasked = self.pending.values_mut().filter(|query| query.asked.is_empty());
-        unasked.for_each(|query| query.due_at = Instant::now());
+        for query in unasked {
+            query.due_at = Instant::now();
+        }
     }
 
     pub(super) fn on_answer(&mut self, child: ChildId, query: u64, answer: String) {
         let Some(query) = self.pending.remove(&query) else { return };
         drop(query.answer.send(answer));
-        let position = self.children.iter().position(|it| *it == child);
+        let position = self.children.iter().position(|other| *other == child);
         self.children.rotate_left(position.unwrap_or(0));
     }
 
@@ -129,14 +133,19 @@ impl Outboxes {
         loop {
             let now = Instant::now();
             self.pending.retain(|_, query| !query.answer.is_closed());
-            for (id, query) in self.pending.iter_mut().filter(|(_, it)| it.due_at <= now) {
+            for (id, query) in self.pending.iter_mut().filter(|(_, query)| query.due_at <= now) {
                 query.due_at = now + ANSWER_TIME;
-                if let Some(&child) = self.children.iter().find(|it| !query.asked.contains(it)) {
+                if let Some(&child) =
+                    self.children.iter().find(|child| !query.asked.contains(child))
+                {
                     query.asked.push(child);
-                    let outbox = query.outbox;
-                    let limit_ms = query.limit_ms;
-                    let (query, request) = (*id, query.request.clone());
-                    return (child, SupervisorMessage::Query { query, outbox, request, limit_ms });
+                    let message = SupervisorMessage::Query {
+                        query: *id,
+                        outbox: query.outbox,
+                        request: query.request.clone(),
+                        limit_ms: query.limit_ms,
+                    };
+                    return (child, message);
                 }
             }
             let due_at = self.pending.values().map(|query| query.due_at).min();

@@ -34,7 +34,7 @@ pub(super) async fn record(
     AttemptNotes { stack, has_exited, .. }: AttemptNotes,
     log: AttemptLog,
 ) -> Option<FinalFailure> {
-    let is_last = || host.terms(task).is_some_and(|it| it.is_last);
+    let is_last = || host.terms(task).is_some_and(|terms| terms.is_last);
     let mut is_unseen = has_exited && stack.is_empty() && is_last();
     let (outcome, reason, trace, recorded) = match ending {
         Ending::Outcome(HandlerOutcome::Declined { reason, fallback }) => {
@@ -105,7 +105,7 @@ fn describe(
         }
         // Only `Retry` sets a delay. On the last attempt, it fails the job like any exception.
         HandlerOutcome::Failed { failure, delay: Some(_), .. }
-            if host.terms(task).is_some_and(|it| !it.is_last) =>
+            if host.terms(task).is_some_and(|terms| !terms.is_last) =>
         {
             ("retry", &*failure.reason, "")
         }

@@ -110,7 +110,7 @@ impl SourceWatcher {
                 self.pending = Some((link.clone(), Instant::now() + QUIET_TIME));
             }
             let is_below = |root: &PathBuf| {
-                let mut parents = path.ancestors().skip(1).take_while(|it| it != root);
+                let mut parents = path.ancestors().skip(1).take_while(|parent| parent != root);
                 path.starts_with(root) && !parents.any(is_ignored)
             };
             if !self.roots.iter().any(is_below) {

@@ -142,7 +142,8 @@ impl<'a> Supervisor<'a> {
                 timer.as_mut().reset(self.pool.wake_at());
             }
             let listening = self.connection.as_ref().filter(|_| !self.has_worker_stopped);
-            let offer = OptionFuture::from(listening.map(|it| it.host.next_offer()));
+            let offer =
+                OptionFuture::from(listening.map(|connection| connection.host.next_offer()));
             // The branches that keep children busy come first, but a child that floods the loop
             // with progress reports must not delay anything else.
             tokio::select! {
@@ -171,7 +172,7 @@ impl<'a> Supervisor<'a> {
                 }
                 Some(opened) = OptionFuture::from(self.connecting.as_mut()) => self.on_open(opened),
                 (child, query) = self.outboxes.next_query() => {
-                    self.children.get(&child).inspect(|it| it.handle.send(&query));
+                    self.children.get(&child).inspect(|child| child.handle.send(&query));
                 }
                 1.. = self.events.1.recv_many(&mut events, EVENTS_PER_PLAN) => {
                     self.on_process_events(&mut events);
@@ -286,16 +287,20 @@ impl<'a> Supervisor<'a> {
         let batches = events.chunk_by(|one, next| one.0 == next.0);
         let small = batches.filter(|batch| batch.len() < MIN_EVENTS_PER_READ);
         let senders: Vec<_> = small.map(|batch| batch[0].0).collect();
-        events.drain(..).for_each(|(child, event)| self.on_process_event(child, event));
+        for (child, event) in events.drain(..) {
+            self.on_process_event(child, event);
+        }
         for id in senders.into_iter().filter(|id| self.pool.has_long_queue(*id)) {
-            self.children.get(&id).inspect(|it| it.handle.defer_reads());
+            self.children.get(&id).inspect(|child| child.handle.defer_reads());
         }
     }
 
     fn on_process_event(&mut self, id: ChildId, event: ProcessEvent) {
         match event {
             ProcessEvent::Spawned { child, guard } => {
-                self.children.entry(id).and_modify(|it| it.ids = Some(ProcessIds { child, guard }));
+                self.children
+                    .entry(id)
+                    .and_modify(|supervised| supervised.ids = Some(ProcessIds { child, guard }));
             }
             ProcessEvent::Message(message) => {
                 self.has_heard_child = true;
@@ -303,7 +308,7 @@ impl<'a> Supervisor<'a> {
             }
             ProcessEvent::CaughtUp(read_at) => self.pool.on_caught_up(id, read_at),
             ProcessEvent::Exited(exit) => {
-                if self.children.remove(&id).is_some_and(|it| it.handle.is_past_deadline()) {
+                if self.children.remove(&id).is_some_and(|child| child.handle.is_past_deadline()) {
                     self.pool.on_fenced(id);
                 }
                 self.pool.restart_reason(id).inspect(|reason| self.monitor.record_restart(reason));
@@ -347,7 +352,8 @@ impl<'a> Supervisor<'a> {
             ChildMessage::Started { run } => return self.pool.on_started(child, run, now),
             ChildMessage::Progress { run, progress } => return self.report(child, run, progress),
             ChildMessage::Stack { run, trace } => {
-                if let Some(Run { task, .. }) = self.pool.runs(child).find(|it| it.id == run) {
+                if let Some(Run { task, .. }) = self.pool.runs(child).find(|other| other.id == run)
+                {
                     self.notes.entry((task.task.clone(), task.token)).or_default().stack = trace;
                 }
                 return;
@@ -406,7 +412,7 @@ impl<'a> Supervisor<'a> {
     fn tick(&mut self) {
         let now = Instant::now();
         if self.pool.settings().memory_limit.is_some() {
-            let spawned = self.children.iter().filter_map(|(id, it)| Some((*id, it.ids?)));
+            let spawned = self.children.iter().filter_map(|(id, child)| Some((*id, child.ids?)));
             self.memory.check(&mut self.pool, &spawned.collect::<Vec<_>>(), now);
         }
         if let Some(connection) = &self.connection {
@@ -416,7 +422,7 @@ impl<'a> Supervisor<'a> {
             }
         }
         // The worker drains by itself if its master has failed.
-        if self.connection.as_ref().is_some_and(|it| it.worker.is_draining()) {
+        if self.connection.as_ref().is_some_and(|connection| connection.worker.is_draining()) {
             self.pool.stop(PoolEnd::Stopped, now);
         }
         if self.npm.take_if(|npm| npm.has_exited()).is_some() {
@@ -430,8 +436,11 @@ impl<'a> Supervisor<'a> {
     fn publish_status(&self) {
         self.monitor.publish(|| WorkerStatus {
             usage: self.pool.usage(),
-            is_connected: self.connection.as_ref().is_some_and(|it| it.host.is_connected()),
-            guards: self.children.values().filter_map(|it| Some(it.ids?.guard)).collect(),
+            is_connected: self
+                .connection
+                .as_ref()
+                .is_some_and(|connection| connection.host.is_connected()),
+            guards: self.children.values().filter_map(|child| Some(child.ids?.guard)).collect(),
         });
     }
 
@@ -459,12 +468,14 @@ impl<'a> Supervisor<'a> {
         if !self.unseen.is_empty()
             && let Some(child) = self.pool.least_busy_child().and_then(|id| self.children.get(&id))
         {
-            self.unseen.drain(..).for_each(|it| child.handle.send(&SupervisorMessage::Dead(it)));
+            for failure in self.unseen.drain(..) {
+                child.handle.send(&SupervisorMessage::Dead(failure));
+            }
         }
     }
 
     fn execute(&mut self, command: PoolCommand) {
-        let handle = |child| self.children.get(&child).map(|it| &it.handle);
+        let handle = |child| self.children.get(&child).map(|child| &child.handle);
         match command {
             PoolCommand::Spawn(child) => {
                 let handle = ProcessHandle::spawn(child, self.spec, self.events.0.clone());
@@ -472,18 +483,20 @@ impl<'a> Supervisor<'a> {
             }
             PoolCommand::Start(child, run, delivery) => self.start(child, &run, delivery),
             PoolCommand::Called(task, waited) => {
-                self.connection.iter().for_each(|it| it.host.confirm_call(&task));
+                if let Some(connection) = &self.connection {
+                    connection.host.confirm_call(&task);
+                }
                 self.monitor.record_start(&task.name, waited);
             }
-            PoolCommand::CatchUp(child) => _ = handle(child).inspect(|it| it.catch_up()),
+            PoolCommand::CatchUp(child) => _ = handle(child).inspect(|handle| handle.catch_up()),
             PoolCommand::Cancel { child, run, reason, kill_in, timed_out } => {
                 let reason = reason.into();
                 let kill_in_ms = kill_in.as_millis().try_into().unwrap_or(u64::MAX);
                 let message = SupervisorMessage::Cancel { run, reason, kill_in_ms, timed_out };
-                handle(child).inspect(|it| it.send(&message));
+                handle(child).inspect(|handle| handle.send(&message));
             }
-            PoolCommand::Close(child) => _ = handle(child).inspect(|it| it.close()),
-            PoolCommand::Kill(child) => _ = handle(child).inspect(|it| it.kill()),
+            PoolCommand::Close(child) => _ = handle(child).inspect(|handle| handle.close()),
+            PoolCommand::Kill(child) => _ = handle(child).inspect(|handle| handle.kill()),
             PoolCommand::Join => {
                 let arguments = self.arguments;
                 let hosts = self.spec.hosts.as_deref();
@@ -493,7 +506,9 @@ impl<'a> Supervisor<'a> {
             PoolCommand::Resign => {
                 self.connecting = None;
                 self.outboxes.stop();
-                self.connection.iter_mut().for_each(|it| it.worker.resign());
+                if let Some(connection) = &mut self.connection {
+                    connection.worker.resign();
+                }
             }
             PoolCommand::ReportLoadError(report) => {
                 let (reason, trace) = report.split_once('\n').unwrap_or((&report, ""));
@@ -503,10 +518,14 @@ impl<'a> Supervisor<'a> {
             PoolCommand::RecordStart(run) => self.record_start(run),
             PoolCommand::FreeSlot(task) => {
                 self.notes.remove(&(task.task.clone(), task.token));
-                self.connection.iter().for_each(|it| it.host.free_slot(&*task));
+                if let Some(connection) = &self.connection {
+                    connection.host.free_slot(&*task);
+                }
             }
             PoolCommand::Suspect(task) => {
-                self.connection.iter().for_each(|it| it.host.suspect(&*task));
+                if let Some(connection) = &self.connection {
+                    connection.host.suspect(&*task);
+                }
             }
             PoolCommand::Release(task) => self.settle(task, None),
             PoolCommand::Finish(task, ending, duration) => {
@@ -544,7 +563,10 @@ impl<'a> Supervisor<'a> {
     /// Records the ending of a task, or returns the task to the queue if it never ran.
     fn settle(&mut self, task: Rc<Assignment>, ending: Option<(Ending, Duration)>) {
         let mut notes = self.notes.remove(&(task.task.clone(), task.token)).unwrap_or_default();
-        let Some(host) = self.connection.as_ref().map(|it| Arc::clone(&it.host)) else { return };
+        let Some(host) = self.connection.as_ref().map(|connection| Arc::clone(&connection.host))
+        else {
+            return;
+        };
         let monitor = self.monitor.clone();
         self.writes.push(Box::pin(async move {
             let Some((ending, duration)) = ending else {

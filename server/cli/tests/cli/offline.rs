@@ -180,7 +180,7 @@ fn verify_reports_a_bad_block_and_reads_the_other_snapshots() {
     assert_eq!(result.status, Some(1), "{result:?}");
     assert_eq!(result.out.lines().count(), snapshots.len());
     let first = result.out.lines().next().unwrap();
-    let (name, _) = (snapshots[0].display().to_string(), size);
+    let name = snapshots[0].display().to_string();
     assert!(first.contains(&name) && first.contains("is damaged at offset"), "{first}");
     assert!(first.contains("checksum of block"), "{first}");
     let result = pinfold(&["snapshot", "verify"], &[&snapshots[0]]);

@@ -51,7 +51,8 @@ pub(super) fn detailed(connection: &Connection) -> Value {
         "max_latency": latency.max(),
     });
     if connection.session_id() != 0
-        && let (Value::Object(fields), Value::Object(session)) = (&mut fields, session)
+        && let Value::Object(fields) = &mut fields
+        && let Value::Object(session) = session
     {
         fields.extend(session);
     }

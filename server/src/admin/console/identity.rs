@@ -49,7 +49,9 @@ pub(super) fn may_change(shared: &Shared, path: &str, ids: &[Id]) -> bool {
     let jobs = Inspector::open(&tree, path).map(|queue| queue.parent_path(TaskState::Waiting));
     let state = shared.state();
     let paths = [path].into_iter().chain(jobs.as_deref().ok());
-    paths.filter_map(|path| state.node_at(path)).any(|it| acl::allows(&it.acl, WRITE_PERMS, ids))
+    paths
+        .filter_map(|path| state.node_at(path))
+        .any(|node| acl::allows(&node.acl, WRITE_PERMS, ids))
 }
 
 /// Returns the name under which the caller has authenticated, or else the caller's address.

@@ -131,7 +131,8 @@ fn inspect(
     describe: impl FnOnce(&Inspector<'_>) -> Result<Value, Error>,
 ) -> Result<Value, HttpError> {
     let tree = CallerTree { shared: &console.shared, ids };
-    let described = Inspector::open(&tree, required(query, "path")?).and_then(|it| describe(&it));
+    let described =
+        Inspector::open(&tree, required(query, "path")?).and_then(|queue| describe(&queue));
     let mut response = described.map_err(|error| http_error(&error))?;
     response["now_ms"] = tree.now_ms().into();
     Ok(response)

@@ -91,9 +91,9 @@ impl ExpiryFormatter {
             set.sort_unstable();
             let date = date::format_java(self.unix_ms.saturating_add(expires_ms - self.now_ms));
             let _ = writeln!(text, "{} expire at {date}:", set.len());
-            set.iter().for_each(|item| {
+            for item in &set {
                 let _ = writeln!(text, "\t{item}");
-            });
+            }
         }
     }
 }

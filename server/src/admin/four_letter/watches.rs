@@ -18,9 +18,9 @@ pub(super) fn by_connection(connections: &Connections) -> String {
     let mut text = String::new();
     for (session, paths) in by_session(connections) {
         let _ = writeln!(text, "{session:#x}");
-        paths.iter().for_each(|path| {
+        for path in &paths {
             let _ = writeln!(text, "\t{path}");
-        });
+        }
     }
     text.push('\n');
     text
@@ -31,9 +31,9 @@ pub(super) fn by_path(connections: &Connections) -> String {
     let mut text = String::new();
     for (path, sessions) in sessions_by_path(connections) {
         let _ = writeln!(text, "{path}");
-        sessions.iter().for_each(|id| {
+        for id in &sessions {
             let _ = writeln!(text, "\t{id:#x}");
-        });
+        }
     }
     text.push('\n');
     text

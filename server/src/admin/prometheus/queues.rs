@@ -79,8 +79,12 @@ type Step<T> = fn(&Inspector<'_>, &mut T, &mut usize) -> Result<bool, Error>;
 
 impl QueueMetrics {
     pub(super) fn new(shared: Arc<Shared>) -> QueueMetrics {
-        let (backlogs, surveys, baselines) = Default::default();
-        QueueMetrics { shared, backlogs, surveys, baselines }
+        QueueMetrics {
+            shared,
+            backlogs: Mutex::default(),
+            surveys: Mutex::default(),
+            baselines: Mutex::default(),
+        }
     }
 
     /// Returns the metrics of all queues. This must run on a blocking thread.
@@ -203,7 +207,10 @@ impl QueueMetrics {
             let last = lock(&self.surveys).get(root).cloned();
             Ok(Round { root: root.clone(), count, survey: queue.start_survey(last.as_ref())? })
         };
-        roots.iter().filter_map(|root| self.inspect(root, |it| start(root, it)).ok()).collect()
+        roots
+            .iter()
+            .filter_map(|root| self.inspect(root, |queue| start(root, queue)).ok())
+            .collect()
     }
 
     /// Completes a pass over a queue. Returns `None` if the queue has been deleted.
@@ -218,7 +225,8 @@ impl QueueMetrics {
             let root = root.to_owned();
             let mut budget = READS_PER_STEP;
             let progress = self.shared.environment.offload(move || {
-                let is_complete = metrics.inspect(&root, |it| step(it, &mut pass, &mut budget));
+                let is_complete =
+                    metrics.inspect(&root, |queue| step(queue, &mut pass, &mut budget));
                 Some((is_complete.ok()?, pass))
             });
             match progress.await.ok()?? {
@@ -238,7 +246,7 @@ impl QueueMetrics {
             let tree = CallerTree { shared: &self.shared, ids: &[Id::new(SUPER_SCHEME, "")] };
             let next = tree.discover(None, limit, |root, _| {
                 if root.len() <= MAX_PATH_BYTES {
-                    roots.push(root.to_owned())
+                    roots.push(root.to_owned());
                 } else {
                     is_truncated = true;
                 }

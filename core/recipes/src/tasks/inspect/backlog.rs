@@ -69,12 +69,14 @@ impl Inspector<'_> {
     /// # Errors
     /// Returns `NO_AUTH` if the user may not read a parent znode.
     pub fn start_count(&self) -> Result<BacklogCount, Error> {
-        let zxid =
-            |path: String| Ok::<_, Error>(self.tree.get(&path)?.map_or(0, |it| it.stat.pzxid));
+        let zxid = |path: String| {
+            Ok::<_, Error>(self.tree.get(&path)?.map_or(0, |znode| znode.stat.pzxid))
+        };
         let tasks_zxid = zxid(self.layout.tasks())?;
         let results_zxid = zxid(self.layout.results())?;
         let controls = self.function_controls().unwrap_or_default().into_iter();
-        let paused_functions = controls.filter(|(_, it)| it.is_paused()).map(|it| it.0).collect();
+        let paused_functions =
+            controls.filter(|(_, control)| control.is_paused()).map(|(name, _)| name).collect();
         Ok(BacklogCount { tasks_zxid, results_zxid, paused_functions, ..BacklogCount::default() })
     }
 
@@ -99,7 +101,8 @@ impl Inspector<'_> {
                 }
                 let reads = znode.map_or(1, |znode| self.count_task(count, &name, znode, now_ms));
                 *budget = budget.saturating_sub(reads);
-                (count.position, count.listed) = (Some(name), count.listed + 1);
+                count.position = Some(name);
+                count.listed += 1;
             }
             if is_last {
                 return Ok(true);

@@ -23,8 +23,11 @@ impl Inspector<'_> {
         let mut controls = Controls::new();
         for (child, znode) in self.all_children(&self.layout.functions())? {
             let Some((name, setting)) = parse_setting_name(&child) else { continue };
-            controls.entry(name).or_default().add(setting, znode.as_ref().map(|it| &it.data));
+            controls.entry(name).or_default().add(setting, znode.as_ref().map(|znode| &znode.data));
         }
-        Ok(controls.into_iter().filter(|(_, it)| *it != FunctionControl::default()).collect())
+        Ok(controls
+            .into_iter()
+            .filter(|(_, control)| *control != FunctionControl::default())
+            .collect())
     }
 }

@@ -64,7 +64,7 @@ impl JobView {
         let attempts = standing.attempts(&found);
         let name = found.function().to_owned();
         let due_ms = found.due_ms().unwrap_or(0);
-        let inputs = found.dependencies().iter().map(|it| it.expand().to_string()).collect();
+        let inputs = found.dependencies().iter().map(|input| input.expand().to_string()).collect();
         let FoundTask { id, head, worker, payload, ended_ms, .. } = found;
         let cause = head.history.last.as_ref().map(|last| last.cause);
         let error_type = head.history.error_type().to_owned();
@@ -152,7 +152,9 @@ impl JobCounts {
     /// Counts `jobs` for a queue without workers.
     pub(crate) fn of(jobs: impl Iterator<Item = JobState>, is_paused: bool) -> JobCounts {
         let mut states = BTreeMap::from(STATES.map(|(state, _)| (state, 0)));
-        jobs.for_each(|state| *states.entry(state).or_default() += 1);
+        for state in jobs {
+            *states.entry(state).or_default() += 1;
+        }
         JobCounts { states, workers: 0, is_paused, is_estimate: false }
     }
 }
@@ -291,7 +293,10 @@ impl JobReader {
         for name in names {
             is_paused |= queue.function_control(name).await?.is_paused();
         }
-        Ok(JobCounts { workers, ..JobCounts::of(jobs.into_values().map(|it| it.1), is_paused) })
+        Ok(JobCounts {
+            workers,
+            ..JobCounts::of(jobs.into_values().map(|(_, place)| place), is_paused)
+        })
     }
 
     /// Returns those of `names` that no worker has a function for. The list is empty if no worker

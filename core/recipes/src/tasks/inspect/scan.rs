@@ -173,7 +173,9 @@ impl Inspector<'_> {
                 Err(error) if error.is(ErrorCode::NoAuth) => continue,
                 listed => listed?.into_iter(),
             };
-            records.extend(children.filter_map(|it| Record::of(it, TaskState::Assigned, &worker)));
+            records.extend(
+                children.filter_map(|child| Record::of(child, TaskState::Assigned, &worker)),
+            );
         }
         Ok(records)
     }

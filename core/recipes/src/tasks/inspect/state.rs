@@ -64,7 +64,9 @@ impl Inspector<'_> {
         let awaited =
             if task.place == TaskState::Waiting { task.head.awaited() } else { Vec::new() };
         let mut inputs = Inputs::default();
-        awaited.into_iter().for_each(|input| self.add_input(&mut inputs, task, input));
+        for input in awaited {
+            self.add_input(&mut inputs, task, input);
+        }
         let holder = (task.place == TaskState::Assigned).then(|| self.holder(&task.worker));
         classify(task, &Facts { now_ms: self.tree.now_ms(), inputs, holder: holder.as_ref() })
     }
@@ -72,7 +74,9 @@ impl Inspector<'_> {
     pub(super) fn add_input(&self, inputs: &mut Inputs, task: &FoundTask, input: CompactId) {
         // A record that the user may not read does exist.
         let stat = |path: String| {
-            self.tree.get(&path).map_or(Some(Stat::default()), |found| found.map(|it| it.stat))
+            self.tree
+                .get(&path)
+                .map_or(Some(Stat::default()), |found| found.map(|znode| znode.stat))
         };
         let mut found = stat(self.layout.result(&input.expand()));
         if found.is_none() && task.head.options.links.accepts_failure_of(input) {
@@ -91,8 +95,10 @@ impl Inspector<'_> {
         let registration = self.tree.get(&self.layout.worker(worker));
         let parent = self.tree.get(&self.layout.assignments(worker)).ok().flatten();
         Holder {
-            registered: registration.map_or(Some(0), |found| found.map(|it| it.stat.czxid)),
-            starts: parent.map(|it| StartRecord::decode(&it.data, &it.stat)).unwrap_or_default(),
+            registered: registration.map_or(Some(0), |found| found.map(|znode| znode.stat.czxid)),
+            starts: parent
+                .map(|znode| StartRecord::decode(&znode.data, &znode.stat))
+                .unwrap_or_default(),
         }
     }
 

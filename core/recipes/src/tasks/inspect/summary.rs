@@ -126,7 +126,8 @@ impl Inspector<'_> {
         let (names, znodes): (Vec<_>, Vec<_>) =
             self.all_children(&self.layout.master())?.into_iter().unzip();
         let ranked = ELECTION.ranked(&names);
-        let first = ranked.first().and_then(|first| names.iter().position(|it| it == first.name));
+        let first =
+            ranked.first().and_then(|first| names.iter().position(|name| name == first.name));
         let leader = first.and_then(|index| znodes[index].as_ref());
         Ok((ranked.len(), leader.map(|znode| label(&String::from_utf8_lossy(&znode.data)))))
     }

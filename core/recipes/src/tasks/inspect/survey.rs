@@ -43,7 +43,7 @@ impl Inspector<'_> {
     /// # Errors
     /// Returns `NO_AUTH` if the user may not read a parent znode.
     pub fn start_survey(&self, last: Option<&QueueSurvey>) -> Result<QueueSurvey, Error> {
-        let dead_zxid = self.tree.get(&self.layout.dead())?.map_or(0, |it| it.stat.pzxid);
+        let dead_zxid = self.tree.get(&self.layout.dead())?.map_or(0, |znode| znode.stat.pzxid);
         Ok(match last.filter(|last| last.dead_zxid == dead_zxid) {
             Some(last) => {
                 QueueSurvey { next_schedule_ms: None, schedules: Cursor::default(), ..last.clone() }
@@ -64,7 +64,8 @@ impl Inspector<'_> {
     ) -> Result<bool, Error> {
         let QueueSurvey { next_schedule_ms, last_failure_ms, schedules, dead, .. } = survey;
         self.visit(&self.layout.schedules(), schedules, budget, |StoredZnode { data, stat }| {
-            let due_ms = ScheduleRecord::read(data, stat).ok().and_then(|it| it.first_pending_ms());
+            let due_ms =
+                ScheduleRecord::read(data, stat).ok().and_then(|record| record.first_pending_ms());
             *next_schedule_ms = next_schedule_ms.iter().copied().chain(due_ms).min();
         })?;
         self.visit(&self.layout.dead(), dead, budget, |StoredZnode { data, stat }| {
@@ -86,7 +87,9 @@ impl Inspector<'_> {
     ) -> Result<(), Error> {
         while !cursor.is_complete && *budget > 0 {
             let mut batch = self.tree.children(path, cursor.position.as_deref(), true, BATCH)?;
-            batch.iter().filter_map(|(_, znode)| znode.as_ref()).for_each(&mut read);
+            for znode in batch.iter().filter_map(|(_, znode)| znode.as_ref()) {
+                read(znode);
+            }
             *budget = budget.saturating_sub(batch.len());
             let is_complete = batch.len() < BATCH;
             *cursor = Cursor { position: batch.pop().map(|(name, _)| name), is_complete };

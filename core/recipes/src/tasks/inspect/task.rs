@@ -159,7 +159,7 @@ impl Inspector<'_> {
     pub(super) fn locate(&self, task: &TaskId) -> Result<FoundTask, Error> {
         let layout = &self.layout;
         // A task only moves backwards by entering `tasks`, which changes this zxid.
-        let last_change = || self.tree.get(&layout.tasks()).ok()?.map(|it| it.stat.pzxid);
+        let last_change = || self.tree.get(&layout.tasks()).ok()?.map(|znode| znode.stat.pzxid);
         for _ in 0..MAX_SEARCHES {
             let before = last_change();
             let workers = self.all_children(&layout.assign())?.into_iter();

@@ -96,21 +96,28 @@ impl Members {
         // The limit ends a cycle of returned outputs.
         let chain = std::iter::successors(Some(root).filter(is_dead), input).take(self.by_id.len());
         chain.last().or_else(|| {
-            let own = self.by_id.iter().filter(|(_, it)| it.is_dead() && it.failed_input.is_none());
+            let own = self
+                .by_id
+                .iter()
+                .filter(|(_, member)| member.is_dead() && member.failed_input.is_none());
             own.min_by_key(|(_, member)| member.ended_ms).map(|(id, _)| *id)
         })
     }
 
     fn count<'a>(&self, ids: impl IntoIterator<Item = &'a CompactId>) -> StateCounts {
         let mut counts = StateCounts::new();
-        ids.into_iter().for_each(|id| *counts.entry(self.by_id[id].state).or_default() += 1);
+        for id in ids {
+            *counts.entry(self.by_id[id].state).or_default() += 1;
+        }
         counts
     }
 
     /// Returns the jobs of each task, starting with the task that is farthest from the root.
     fn by_task(&self) -> Vec<(&str, Vec<CompactId>)> {
         let mut tasks = BTreeMap::<_, Vec<_>>::new();
-        self.by_id.iter().for_each(|(id, it)| tasks.entry(it.task.as_str()).or_default().push(*id));
+        for (id, member) in &self.by_id {
+            tasks.entry(member.task.as_str()).or_default().push(*id);
+        }
         let mut tasks = Vec::from_iter(tasks);
         tasks.sort_by_cached_key(|(_, ids)| {
             (Reverse(ids.iter().map(|id| self.by_id[id].depth).max()), ids[0])
@@ -132,7 +139,9 @@ impl Inspector<'_> {
         let tasks = members.by_task();
         let step_count = tasks.len();
         let steps = tasks.into_iter().take(MAX_SHOWN).map(|(task, mut ids)| {
-            ids.sort_by_key(|id| URGENCY.iter().position(|it| *it == members.by_id[id].state));
+            ids.sort_by_key(|id| {
+                URGENCY.iter().position(|state| *state == members.by_id[id].state)
+            });
             let jobs = ids.iter().take(MAX_JOBS_PER_STEP).filter_map(row).collect();
             Step { task: task.to_owned(), counts: members.count(&ids), jobs }
         });
@@ -152,7 +161,10 @@ impl Inspector<'_> {
     /// Returns the jobs of the workflow of `root` that are in one of `states`.
     pub fn workflow_jobs(&self, root: &TaskId, states: &[JobState]) -> Vec<TaskId> {
         let members = self.members(root).by_id.into_iter();
-        members.filter(|(_, it)| states.contains(&it.state)).map(|(id, _)| id.expand()).collect()
+        members
+            .filter(|(_, member)| states.contains(&member.state))
+            .map(|(id, _)| id.expand())
+            .collect()
     }
 
     fn members(&self, root: &TaskId) -> Members {
@@ -206,8 +218,12 @@ impl Inspector<'_> {
         let mut todo = Vec::from_iter(CompactId::of(job));
         while let Some(input) = todo.pop() {
             match edges.get(&input) {
-                Some(dependents) => todo.extend(dependents.iter().filter(|it| seen.insert(**it))),
-                None => _ = roots.insert(input),
+                Some(dependents) => {
+                    todo.extend(dependents.iter().filter(|dependent| seen.insert(**dependent)))
+                }
+                None => {
+                    roots.insert(input);
+                }
             }
         }
         let roots = roots.into_iter().rev().take(MAX_SHOWN).filter_map(|id| self.member(id));

@@ -86,7 +86,8 @@ mod tests {
             };
             Some(Status { mode: mode.to_owned(), zxid })
         };
-        let voters: Vec<_> = voters.chars().map(|it| (it.to_string(), status(it))).collect();
+        let voters: Vec<_> =
+            voters.chars().map(|voter| (voter.to_string(), status(voter))).collect();
         judge(&voters, 9).is_ok()
     }
 

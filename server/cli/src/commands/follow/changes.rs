@@ -46,7 +46,8 @@ pub(super) async fn read_changes(
         found.append(&mut batch);
         read.extend(unread.iter().cloned());
         // The ACL of a parent determines how its children can be created and deleted.
-        let moved = unread.iter().filter(|it| found.contains_key(*it) != known.contains_key(*it));
+        let moved =
+            unread.iter().filter(|path| found.contains_key(*path) != known.contains_key(*path));
         let parents = moved.map(|path| parent(path).to_owned());
         let mut next: BTreeSet<_> =
             parents.filter(|path| !read.contains(path) && !found.contains_key(path)).collect();
@@ -57,9 +58,9 @@ pub(super) async fn read_changes(
         };
         for (path, children) in list_children(source, &unread).await? {
             let earlier = descendants(known, path).chain(descendants(found, path));
-            let gone = earlier.filter(|it| parent(it) == path && !children.contains(*it));
+            let gone = earlier.filter(|old| parent(old) == path && !children.contains(*old));
             next.extend(gone.filter(|path| exists(path)).cloned());
-            next.extend(children.into_iter().filter(|it| !exists(it) && !is_system(source, it)));
+            next.extend(children.into_iter().filter(|new| !exists(new) && !is_system(source, new)));
         }
         unread = next;
     }
@@ -77,7 +78,10 @@ async fn list_children<'a>(
         for (path, listed) in batch.iter().zip(pending) {
             match listed.await {
                 Ok((names, _)) => {
-                    lists.push((path.as_str(), names.iter().map(|it| child(path, it)).collect()));
+                    lists.push((
+                        path.as_str(),
+                        names.iter().map(|name| child(path, name)).collect(),
+                    ));
                 }
                 Err(error) if error.is(ErrorCode::NoNode) => {}
                 Err(error) => return Err(Failure::AtPath((*path).clone(), error)),

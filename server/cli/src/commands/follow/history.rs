@@ -80,7 +80,8 @@ impl History {
         // The number of children that each znode has gained since it was recorded.
         let mut gained = HashMap::<&str, u32>::new();
         for (path, found) in tree.iter().filter(|(path, _)| *path != "/") {
-            if let (Some(old), Some(new)) = (self.0.get(parent(path)), tree.get(parent(path)))
+            if let Some(old) = self.0.get(parent(path))
+                && let Some(new) = tree.get(parent(path))
                 && (old.stat.pzxid + 1..=new.stat.pzxid).contains(&found.stat.czxid)
             {
                 *gained.entry(parent(path)).or_default() += 1;
@@ -96,7 +97,9 @@ impl History {
     fn unexplained_losses(&self, tree: &FoundTree) -> Vec<&str> {
         let is_unexplained = |path: &&str| {
             !tree.contains_key(*path)
-                && tree.get(parent(path)).is_some_and(|it| !self.explains_loss(path, &it.stat))
+                && tree
+                    .get(parent(path))
+                    .is_some_and(|found| !self.explains_loss(path, &found.stat))
         };
         self.0.keys().map(String::as_str).filter(is_unexplained).collect()
     }

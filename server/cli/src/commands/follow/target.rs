@@ -29,8 +29,14 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) fn new(client: Client, overwrites: bool) -> Target {
-        let (access, known, inherited, unconfirmed) = Default::default();
-        Target { client, access, known, inherited, unconfirmed, overwrites }
+        Target {
+            client,
+            access: Access::default(),
+            known: Tree::new(),
+            inherited: BTreeSet::new(),
+            unconfirmed: Plan::default(),
+            overwrites,
+        }
     }
 
     pub(super) async fn read_tree(&mut self, progress: &Progress) -> Result<FoundTree, Failure> {
@@ -50,11 +56,12 @@ impl Target {
             self.forget_expired(self.inherited.clone().iter(), &source, &found);
             self.verify(self.known.keys().chain(found.keys()), &found)?;
         } else if self.overwrites {
-            self.inherited = persistent().map(|it| it.0.clone()).filter(|it| it != "/").collect();
+            self.inherited =
+                persistent().map(|(path, _)| path.clone()).filter(|path| path != "/").collect();
         } else {
             let is_lost = |path: &str, old: &Znode| {
                 path != "/"
-                    || old.size() > 0 && source.get(path).is_some_and(|it| it.data != old.data)
+                    || old.size() > 0 && source.get(path).is_some_and(|new| new.data != old.data)
             };
             if let Some((path, _)) = persistent().find(|(path, old)| is_lost(path, &old.znode)) {
                 let reason = "the target already has data here; pass --overwrite to replace it";
@@ -137,7 +144,9 @@ impl Target {
                 return Err(Failure::AtPath(path, error));
             }
             Err(Failure::AtPath(path, error))
-                if [BadVersion, NoNode, NodeExists, NotEmpty].iter().any(|it| error.is(*it)) =>
+                if [BadVersion, NoNode, NodeExists, NotEmpty]
+                    .iter()
+                    .any(|code| error.is(*code)) =>
             {
                 return Err(foreign_change(&path, "changed"));
             }
@@ -165,7 +174,7 @@ impl Target {
             let actual = found.get(path).filter(|found| !found.stat.is_ephemeral());
             let writes = unconfirmed.get(path.as_str()).map_or(&[][..], Vec::as_slice);
             if let Some(change) =
-                difference(self.known.get(path), writes, actual.map(|it| &it.znode))
+                difference(self.known.get(path), writes, actual.map(|found| &found.znode))
             {
                 return Err(foreign_change(path, change));
             }
@@ -187,12 +196,12 @@ fn difference(
         return (!is_ours).then_some("deleted");
     };
     let has_our_data = known.is_some_and(|known| known.data == actual.data)
-        || writes
-            .iter()
-            .any(|it| matches!(it, Create(data, _) | SetData(data, _) if *data == actual.data));
+        || writes.iter().any(
+            |write| matches!(write, Create(data, _) | SetData(data, _) if *data == actual.data),
+        );
     let has_our_acl = known.is_some_and(|known| is_same_acl(&known.acl, &actual.acl))
         || writes.iter().any(
-            |it| matches!(it, Create(_, acl) | SetAcl(acl, _) if is_stored_as(acl, &actual.acl)),
+            |write| matches!(write, Create(_, acl) | SetAcl(acl, _) if is_stored_as(acl, &actual.acl)),
         );
     let change = if known.is_some() { "changed" } else { "created" };
     (!has_our_data || !has_our_acl).then_some(change)

@@ -43,10 +43,12 @@ pub(crate) async fn run(Counts { root, names, json, session }: &Counts) -> Resul
         let current = |name: &String| aliases.current_name(name).to_owned();
         let selection = if names.is_empty() { all } else { all.names(names) };
         let mut rows: BTreeMap<_, _> =
-            names.iter().map(|it| (current(it), Row::default())).collect();
+            names.iter().map(|name| (current(name), Row::default())).collect();
         for (name, states) in JobReader::open(&queue).await?.counts_by_function(&selection).await? {
             let row = rows.entry(current(&name)).or_default();
-            states.into_iter().for_each(|(state, n)| *row.states.entry(state).or_default() += n);
+            for (state, n) in states {
+                *row.states.entry(state).or_default() += n;
+            }
         }
         let controls = BTreeMap::from_iter(queue.function_controls().await?);
         for (name, control) in &controls {
@@ -85,7 +87,7 @@ fn table(rows: &BTreeMap<String, Row>) -> String {
     let mut table = format!("{:width$}{headings}  paused  limit\n", "name");
     for (name, row) in rows {
         let counts: String =
-            JobState::all().map(|it| format!("  {:>9}", row.count(it.0))).collect();
+            JobState::all().map(|(state, _)| format!("  {:>9}", row.count(state))).collect();
         let paused = if row.control.is_paused() { "yes" } else { "no" };
         let limit = row.control.limit();
         table.push_str(&format!("{:width$}{counts}  {paused:6}  {limit}\n", label(name)));

@@ -18,7 +18,9 @@ pub(super) async fn warn_if_missing<T>(
     let assignments = client.exists(&format!("{parent}/assign"));
     let schedules = client.exists(&format!("{parent}/schedules"));
     let check = async {
-        if let (Ok(None), Ok(None)) = (assignments.await, schedules.await) {
+        let assignments = assignments.await;
+        let schedules = schedules.await;
+        if matches!(assignments, Ok(None)) && matches!(schedules, Ok(None)) {
             tracing::warn!(
                 target: "pinfold_cli",
                 "the queue {root} does not exist; check the root and --hosts"

@@ -97,7 +97,9 @@ impl LineReader {
 
     /// Reads about [`PART_BYTES`] of lines, each of which ends with a newline in the result.
     fn read_part(&mut self) -> Result<Bytes, String> {
-        let (mut input, mut part, first) = (io::stdin().lock(), Vec::new(), self.lines_read + 1);
+        let mut input = io::stdin().lock();
+        let mut part = Vec::new();
+        let first = self.lines_read + 1;
         let limit = self.limit;
         let max_line = limit + if self.is_keyed { MAX_KEY + 1 } else { 0 };
         while part.len() < PART_BYTES {

@@ -87,7 +87,9 @@ pub(in crate::commands) fn descendants<'a, T>(
 ) -> impl Iterator<Item = &'a String> + use<'a, T> {
     // The character `0` follows `/`, so this range holds the paths that start with `{path}/`.
     let path = path.trim_end_matches('/');
-    tree.range(format!("{path}/")..format!("{path}0")).map(|(path, _)| path).filter(|it| *it != "/")
+    tree.range(format!("{path}/")..format!("{path}0"))
+        .map(|(path, _)| path)
+        .filter(|path| *path != "/")
 }
 
 /// Returns the chroot of `client`, or an empty string if it has none.

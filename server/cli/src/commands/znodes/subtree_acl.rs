@@ -61,7 +61,8 @@ async fn set_listed(
         for ((path, _), response) in batch.iter().zip(pending) {
             match response.await {
                 Err(error) if error.is(ErrorCode::NoNode) && path != root => {}
-                outcome => _ = outcome.map_err(|error| Failure::AtPath(path.clone(), error))?,
+                Err(error) => return Err(Failure::AtPath(path.clone(), error)),
+                Ok(_) => {}
             }
         }
         progress.add(batch.len());

@@ -79,7 +79,7 @@ async fn export_subtree(client: &Client, root: &str) -> Result<(), Failure> {
         for ((path, _), found) in batch.iter().zip(read_listed(client, batch).await?) {
             // A znode may have been deleted since it was listed, and then recreated.
             let found =
-                found.filter(|it| !it.stat.is_ephemeral() && !skipped.contains(parent(path)));
+                found.filter(|found| !found.stat.is_ephemeral() && !skipped.contains(parent(path)));
             let Some(znode) = found.map(|found| found.znode) else {
                 skipped.insert(path.as_str());
                 continue;
@@ -125,7 +125,9 @@ pub(super) async fn import(arguments: &Import) -> Result<u8, Failure> {
             relative => (child(root, relative), znode),
         };
         let mut znodes: Tree = exported.into_iter().map(absolute).collect();
-        include_skips(&mut znodes).into_iter().for_each(crate::print_error);
+        if let Some(warning) = include_skips(&mut znodes) {
+            crate::print_error(warning);
+        }
         client.sync(root).await?;
         let root_exists = exists(client, &[root]).await? == [true];
         if root_exists && !overwrite {
@@ -196,7 +198,10 @@ async fn read_overwritten(
     };
     let mut existing = access.read_target(client, read).await?;
     // The import also overwrites the changes that other clients make in the meantime.
-    existing.values_mut().for_each(|found| (found.stat.version, found.stat.aversion) = (-1, -1));
+    for found in existing.values_mut() {
+        found.stat.version = -1;
+        found.stat.aversion = -1;
+    }
     Ok(existing)
 }
 

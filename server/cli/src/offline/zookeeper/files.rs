@@ -29,8 +29,12 @@ impl Files {
                 "{display_path} contains no ZooKeeper snapshots or logs"
             )));
         }
-        let (data_dir, log_dir) = (data_dir.to_owned(), log_dir.unwrap_or(data_dir).to_owned());
-        Ok(Files { data_dir, log_dir, snapshots, logs })
+        Ok(Files {
+            data_dir: data_dir.to_owned(),
+            log_dir: log_dir.unwrap_or(data_dir).to_owned(),
+            snapshots,
+            logs,
+        })
     }
 
     /// Returns the two directories, followed by the files.

@@ -17,7 +17,9 @@ const FIRST_ZXIDS: [i64; 2] = [1, (1 << 32) + 1];
 pub(super) fn replay(files: &Files, allows_missing_logs: bool) -> Result<History, OfflineError> {
     let mut history = load_newest_snapshot(files)?;
     // A log's name shows that the transaction before its first one exists.
-    files.logs.iter().for_each(|(first, _)| history.expect_zxid(first.saturating_sub(1)));
+    for (first, _) in &files.logs {
+        history.expect_zxid(first.saturating_sub(1));
+    }
     let mut has_transactions = false;
     let start = first_needed_log(files, history.last_zxid());
     for (_, path) in &files.logs[start..] {

@@ -19,15 +19,18 @@ const MAIN_CLASSES: [&str; 2] = [
 /// ZooKeeper locks nothing, and opens no log until its first write. Only Linux, which has `/proc`,
 /// reveals a server before that.
 pub(super) fn find_server(files: &Files) -> Option<Pid> {
-    let paths = Vec::from_iter(files.logs.iter().chain(&files.snapshots).map(|it| it.1.as_path()));
-    let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    let paths =
+        Vec::from_iter(files.logs.iter().chain(&files.snapshots).map(|(_, path)| path.as_path()));
+    let identity =
+        |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
     let newest = [files.snapshots.last(), files.logs.last()].into_iter().flatten();
     let ours = Vec::from_iter(newest.filter_map(|(_, path)| identity(path.parent()?)));
     pinfold_system::find_process_using(&paths).or_else(|| {
         fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
             let process = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
             let directories = configured_directories(&entry.path())?;
-            let mut theirs = directories.iter().filter_map(|it| identity(&it.join(VERSION_DIR)));
+            let mut theirs =
+                directories.iter().filter_map(|directory| identity(&directory.join(VERSION_DIR)));
             theirs.any(|directory| ours.contains(&directory)).then_some(process)
         })
     })

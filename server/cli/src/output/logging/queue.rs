@@ -88,8 +88,12 @@ fn write_records(items: &Receiver<LogItem>) {
         for item in std::iter::once(first).chain(items.try_iter()) {
             // One write for each record keeps it apart from the output of other processes.
             match item {
-                LogItem::Record(record) => drop(write_stderr(&record)),
-                LogItem::Flush(done) => drop(done.send(())),
+                LogItem::Record(record) => {
+                    let _ = write_stderr(&record);
+                }
+                LogItem::Flush(done) => {
+                    let _ = done.send(());
+                }
             }
         }
         match DROPPED.swap(0, Ordering::Relaxed) {

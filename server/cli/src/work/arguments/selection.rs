@@ -54,7 +54,7 @@ fn matching<'a>(
             Some(prefix) => task.current_name().starts_with(prefix),
             None => task.name == pattern.trim(),
         };
-        let found: Vec<_> = tasks.iter().filter(is_match).map(|it| it.current_name()).collect();
+        let found: Vec<_> = tasks.iter().filter(is_match).map(|task| task.current_name()).collect();
         if found.is_empty() {
             let known: BTreeSet<_> = tasks.iter().map(TaskDefinition::current_name).collect();
             let known = Vec::from_iter(known).join(", ");

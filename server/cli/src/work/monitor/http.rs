@@ -71,9 +71,11 @@ fn respond(monitor: &Monitor, request: &Request<Incoming>) -> Response<Full<Byte
     let is_get = [Method::GET, Method::HEAD].contains(request.method());
     let (status, kind, text) = match (request.uri().path(), monitor.lock()) {
         _ if !is_get => (StatusCode::METHOD_NOT_ALLOWED, TEXT, "Only GET is allowed.\n".into()),
-        ("/metrics", Some(it)) => (StatusCode::OK, exposition::CONTENT_TYPE, it.export()),
+        ("/metrics", Some(observations)) => {
+            (StatusCode::OK, exposition::CONTENT_TYPE, observations.export())
+        }
         ("/livez", _) => (StatusCode::OK, TEXT, "ok\n".into()),
-        ("/readyz", Some(it)) => match it.check_ready() {
+        ("/readyz", Some(observations)) => match observations.check_ready() {
             Ok(()) => (StatusCode::OK, TEXT, "ok\n".into()),
             Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
         },

@@ -45,7 +45,9 @@ impl TaskMetrics {
     /// Adds the tasks, unless there are too many. In that case, the first ones to run get series.
     pub(super) fn declare(&mut self, names: &[&String]) {
         if names.len() <= MAX_TASKS {
-            names.iter().for_each(|name| _ = self.series(name));
+            for warning in &names {
+                |name| self.series(name)(warning);
+            }
         }
     }
 
@@ -84,7 +86,9 @@ impl Histogram {
     fn add(&mut self, duration: Duration) {
         let seconds = duration.as_secs_f64();
         let first = BOUNDS.partition_point(|bound| *bound < seconds);
-        self.buckets[first..].iter_mut().for_each(|count| *count += 1);
+        for count in &mut self.buckets[first..] {
+            *count += 1;
+        }
         self.count += 1;
         self.sum += seconds;
     }

@@ -266,8 +266,9 @@ impl Slot {
 
     fn next_limit(&self) -> Option<(Instant, Limit)> {
         let Slot { terms, since, reported_at, .. } = self;
-        let total = terms.time_limit.map(|it| (after(*since, it), Limit::Total(it)));
-        let beat = terms.heartbeat.map(|it| (after(*reported_at, it), Limit::Heartbeat(it)));
+        let total = terms.time_limit.map(|limit| (after(*since, limit), Limit::Total(limit)));
+        let beat =
+            terms.heartbeat.map(|limit| (after(*reported_at, limit), Limit::Heartbeat(limit)));
         total.into_iter().chain(beat).min()
     }
 

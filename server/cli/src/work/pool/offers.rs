@@ -83,7 +83,8 @@ impl Pool {
     fn find_queue(&self, slot: &Slot, now: Instant) -> Option<ChildId> {
         self.least_loaded(|child| {
             // A task whose start is being recorded has no deadline, so none may overtake it.
-            let is_sent_alike = |it: &Slot| it.is_active() && it.is_exclusive == slot.is_exclusive;
+            let is_sent_alike =
+                |other: &Slot| other.is_active() && other.is_exclusive == slot.is_exclusive;
             slot.terms.runs_at_once
                 && self.has_queue(child)
                 && now < child.responded_at + MAX_SILENCE
@@ -126,13 +127,14 @@ impl Pool {
     /// Handles the outcome of starting a task.
     pub(in crate::work) fn on_start_recorded(&mut self, run: u64, may_run: bool, now: Instant) {
         let has_run = |child: &PoolChild| child.slots.iter().any(|slot| slot.run.id == run);
-        let Some((&id, child)) = self.children.iter_mut().find(|(_, it)| has_run(it)) else {
+        let Some((&id, child)) = self.children.iter_mut().find(|(_, child)| has_run(child)) else {
             return;
         };
         if may_run && matches!(child.phase, ChildPhase::Ready) && child.fault.is_none() {
             self.send(id, run, now);
         } else {
-            self.commands.extend(child.take_slot(run).map(|it| PoolCommand::Release(it.run.task)));
+            self.commands
+                .extend(child.take_slot(run).map(|slot| PoolCommand::Release(slot.run.task)));
         }
     }
 
@@ -165,7 +167,7 @@ impl Pool {
     }
 
     pub(super) fn refuse_offers(&mut self) {
-        let refused = self.offers.drain(..).map(|it| PoolCommand::FreeSlot(it.slot.run.task));
+        let refused = self.offers.drain(..).map(|offer| PoolCommand::FreeSlot(offer.slot.run.task));
         self.commands.extend(refused);
     }
 

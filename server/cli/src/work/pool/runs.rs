@@ -82,7 +82,7 @@ impl Pool {
             slot.finish(now);
         }
         child.is_retiring |=
-            resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
+            resident.zip(self.settings.max_memory).is_some_and(|(bytes, max)| bytes > max);
         if slot.is_exclusive && child.is_retiring {
             self.lost_child_at = Some(now);
         }
@@ -157,7 +157,7 @@ impl Pool {
         let Some(slot) = self.slot(id, run) else { return };
         if !slot.is_sent() {
             let slot = self.children.get_mut(&id).and_then(|child| child.take_slot(run));
-            return self.commands.extend(slot.map(|it| PoolCommand::Release(it.run.task)));
+            return self.commands.extend(slot.map(|slot| PoolCommand::Release(slot.run.task)));
         }
         // A cancellation does not extend the time limit.
         if let Some((deadline, _)) = slot.deadline() {
@@ -201,7 +201,9 @@ impl Pool {
     /// Cancels the overdue handlers of a child, and kills it if a handler has not returned in time.
     pub(super) fn expire_runs(&mut self, id: ChildId, now: Instant) {
         let is_alive = |phase: &ChildPhase| matches!(phase, ChildPhase::Ready);
-        let Some(child) = self.children.get(&id).filter(|it| is_alive(&it.phase)) else { return };
+        let Some(child) = self.children.get(&id).filter(|child| is_alive(&child.phase)) else {
+            return;
+        };
         let mut overdue = Vec::new();
         for slot in &child.slots {
             match slot.deadline() {

@@ -47,7 +47,9 @@ impl Pool {
 
     /// Returns the number of idle children whose slots count towards the capacity.
     fn vacancies(&self) -> usize {
-        let is_busy = |it: &PoolChild| it.is_ready() && !it.slots.is_empty() && !self.isolates(it);
+        let is_busy = |child: &PoolChild| {
+            child.is_ready() && !child.slots.is_empty() && !self.isolates(child)
+        };
         // Blocking tasks can fill all processes, so the spare child comes on top.
         let has_spare = self.can_share()
             && self.blocking_tasks().next().is_some()
@@ -78,7 +80,7 @@ impl Pool {
     /// child and return to the queue again and again, instead of at most once.
     pub(in crate::work) fn exclusive_capacity(&self) -> Option<u32> {
         self.can_share().then(|| {
-            let held = self.count(|it| it.exclusive_task().is_some_and(Slot::is_assigned));
+            let held = self.count(|child| child.exclusive_task().is_some_and(Slot::is_assigned));
             let growth = if self.count(PoolChild::is_loading) == 0 { self.growth() } else { 0 };
             let children = self.count(PoolChild::is_available) + growth;
             let free = self.exclusive_room().min(children.saturating_sub(self.reserved()));
@@ -128,17 +130,19 @@ impl Pool {
     /// A retiring child with async tasks is replaced at once, because its last task can run for
     /// hours. At most `--processes` children are left out for that reason.
     fn size(&self) -> usize {
-        let is_leaving = |it: &PoolChild| it.is_member() && it.is_retiring && it.has_shared_tasks();
+        let is_leaving =
+            |child: &PoolChild| child.is_member() && child.is_retiring && child.has_shared_tasks();
         self.count(PoolChild::is_member) - self.count(is_leaving).min(self.settings.processes)
     }
 
     /// Returns `true` if tasks that run alone leave shared tasks no room, except in idle children.
     fn needs_spare_child(&self) -> bool {
         let has_room =
-            |it: &PoolChild| it.is_shared() && it.slots.len() < self.settings.concurrency;
+            |child: &PoolChild| child.is_shared() && child.slots.len() < self.settings.concurrency;
         self.can_share()
             && self.phase == PoolPhase::Working
-            && (self.lost_child_at.is_some() || self.count(|it| it.exclusive_task().is_some()) > 0)
+            && (self.lost_child_at.is_some()
+                || self.count(|child| child.exclusive_task().is_some()) > 0)
             && self.count(has_room) == 0
             && self.vacancies() > 0
     }
@@ -185,8 +189,8 @@ impl Pool {
         let spare = usize::from(self.needs_spare_child());
         let extra = extra.min(self.count(PoolChild::is_available).saturating_sub(spare));
         let is_unused =
-            |it: &PoolChild| it.is_available() && it.responded_at + EXTRA_IDLE_TIME <= now;
-        for child in self.children.values_mut().rev().filter(|it| is_unused(it)).take(extra) {
+            |child: &PoolChild| child.is_available() && child.responded_at + EXTRA_IDLE_TIME <= now;
+        for child in self.children.values_mut().rev().filter(|child| is_unused(child)).take(extra) {
             child.is_retiring = true;
         }
     }

@@ -66,7 +66,8 @@ impl Scene {
 
     fn plan(&mut self) -> Vec<String> {
         let commands = self.pool.plan(self.now);
-        let decisions = commands.into_iter().filter(|it| !matches!(it, PoolCommand::Called(..)));
+        let decisions =
+            commands.into_iter().filter(|command| !matches!(command, PoolCommand::Called(..)));
         decisions.map(|command| self.describe(command)).collect()
     }
 
@@ -109,7 +110,9 @@ impl Scene {
 
     fn child_of(&self, run: u64) -> Option<ChildId> {
         let mut children = self.pool.children.iter();
-        children.find(|(_, child)| child.slots.iter().any(|it| it.run.id == run)).map(|it| *it.0)
+        children
+            .find(|(_, child)| child.slots.iter().any(|slot| slot.run.id == run))
+            .map(|(id, _)| *id)
     }
 
     fn ready(&mut self, child: ChildId) -> Vec<String> {

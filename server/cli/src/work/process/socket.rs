@@ -73,7 +73,8 @@ impl ChildSocket {
                 output.advance(rustix::io::write(stream, output).unwrap_or(0));
             }
             sleep_until(*until).await;
-            *registered = deferred.take().map(|(it, _)| UnixStream::from_std(it)).transpose()?;
+            *registered =
+                deferred.take().map(|(stream, _)| UnixStream::from_std(stream)).transpose()?;
         }
         let stream = registered.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let (mut reader, mut writer) = stream.split();

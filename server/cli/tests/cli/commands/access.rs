@@ -156,7 +156,8 @@ async fn assert_closed(operator: &Client, outsider: &Client, root: &str) {
             outsider.create(&child, "", CreateMode::Persistent, &open).await.map(drop),
             outsider.delete(&path, -1).await,
         ] {
-            let is_denied = attempt.as_ref().is_err_and(|it| it.is(NoAuth) || it.is(NoNode));
+            let is_denied =
+                attempt.as_ref().is_err_and(|error| error.is(NoAuth) || error.is(NoNode));
             assert!(is_denied, "{path}: {attempt:?}");
         }
     }
@@ -232,7 +233,7 @@ async fn password_changes_and_reader_is_removed_while_jobs_run() {
     let (server, operator) = serve().await;
     let set_acl = async |users: &[&str]| {
         let entries =
-            Vec::from_iter(users.iter().map(|it| format!("digest:{}:cdrwa", digest_id(it))));
+            Vec::from_iter(users.iter().map(|user| format!("digest:{}:cdrwa", digest_id(user))));
         operate(&server, &format!("acl -R /shop {}", entries.join(","))).await.unwrap();
     };
     // Starts the programs of the team with one password, and returns the function that stops them.

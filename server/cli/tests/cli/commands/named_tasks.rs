@@ -36,7 +36,7 @@ fn pause_and_limit_show_in_the_counts_and_the_status() {
     assert_eq!(object(&server, "counts /q --name mail"), expected);
     let table = succeed(&server, "counts /q");
     let rows: Vec<_> =
-        table.lines().map(|it| Vec::from_iter(it.split_whitespace()).join(" ")).collect();
+        table.lines().map(|line| Vec::from_iter(line.split_whitespace()).join(" ")).collect();
     assert_eq!(rows[2..], ["mail 1 0 0 0 0 0 0 yes 2 running", "other 0 1 0 0 0 0 0 no no limit"]);
     assert!(!table.contains('\u{1b}'), "{table}");
 

@@ -48,7 +48,9 @@ const LIMITS: &[Limit] = &[
     setting("maxClientCnxns", COUNT, extra_connection_is_closed),
     setting("maxCnxns", COUNT, extra_connection_is_closed),
     setting("nio.sessionlessCnxnTimeout", TIMEOUT_MS, |server| idle_is_closed(server, &[])),
-    setting("ssl.handshakeDetectionTimeoutMillis", TIMEOUT_MS, |it| idle_is_closed(it, &[0x16])),
+    setting("ssl.handshakeDetectionTimeoutMillis", TIMEOUT_MS, |server| {
+        idle_is_closed(server, &[0x16])
+    }),
     setting("netty.server.outstandingHandshake.limit", COUNT, extra_handshake_is_closed),
     setting("jute.maxbuffer", 1000, larger_frame_is_rejected),
     setting("globalOutstandingLimit", COUNT, writes_are_throttled),
@@ -162,7 +164,9 @@ impl CappedServer {
     }
 
     fn wait_until_serving(&mut self) {
-        self.process.wait_until(|it| it.ask("isro").is_some_and(|mode| mode == "rw")).unwrap();
+        self.process
+            .wait_until(|server| server.ask("isro").is_some_and(|mode| mode == "rw"))
+            .unwrap();
     }
 
     fn address(&self) -> &str {
@@ -227,7 +231,9 @@ fn pipeline_writes(client: &mut RawClient, count: usize) {
     let encode = |_| client.encode(OpCode::SetData, &set("/", "", -1)).1;
     let requests: Vec<_> = (0..count).flat_map(encode).collect();
     client.send_bytes(&requests);
-    (0..count).for_each(|_| assert_eq!(client.reply().unwrap().err, 0));
+    for _ in 0..count {
+        assert_eq!(client.reply().unwrap().err, 0);
+    }
 }
 
 fn writes_are_throttled(server: &mut CappedServer) {
@@ -244,7 +250,9 @@ fn reads_are_throttled(server: &mut CappedServer) {
     let requests: Vec<_> = (0..count).flat_map(encode).collect();
     client.send_bytes(&requests);
     server.wait_for_metric("request_throttle_wait_count", 1);
-    (0..20).for_each(|_| assert_eq!(client.reply().unwrap().err, 0));
+    for _ in 0..20 {
+        assert_eq!(client.reply().unwrap().err, 0);
+    }
     assert!(server.metric("unread_bytes") < 4 * BUDGET);
 }
 
@@ -274,7 +282,9 @@ fn stalled_watchers_are_closed(server: &mut CappedServer, count: usize) {
     };
     let mut writer = watcher();
     let stalled = (0..count).map(|_| watcher()).collect::<Vec<_>>();
-    stalled.iter().for_each(|it| it.session.connection.limit_unread(64 << 10).unwrap());
+    for client in &stalled {
+        client.session.connection.limit_unread(64 << 10).unwrap();
+    }
     while server.metric("slow_clients_closed") < count {
         for _ in 0..5 {
             writer.set(&path, "");
@@ -287,7 +297,9 @@ fn stalled_watchers_are_closed(server: &mut CappedServer, count: usize) {
 
 fn extra_watch_is_rejected(server: &mut CappedServer) {
     let mut client = server.client();
-    (0..COUNT).for_each(|n| assert_eq!(client.exists(&format!("/{n}"), true), ErrorCode::NoNode));
+    for n in 0..COUNT {
+        assert_eq!(client.exists(&format!("/{n}"), true), ErrorCode::NoNode);
+    }
     assert_eq!(client.exists("/extra", true), ErrorCode::QuotaExceeded);
 }
 
@@ -301,7 +313,9 @@ fn long_watches_are_rejected(server: &mut CappedServer) {
 fn data_beyond_the_limit_is_rejected(server: &mut CappedServer) {
     let mut client = server.client();
     let request = create("/n-", &"x".repeat(BUDGET / 8), 2);
-    (0..7).for_each(|_| assert_eq!(client.code(OpCode::Create, &request), ErrorCode::Ok));
+    for _ in 0..7 {
+        assert_eq!(client.code(OpCode::Create, &request), ErrorCode::Ok);
+    }
     assert_eq!(client.code(OpCode::Create, &request), ErrorCode::QuotaExceeded);
     for message in ["more than 75% of pinfold.dataBytes", "has reached pinfold.dataBytes"] {
         server.process.wait_until(|process| process.log().contains(message)).unwrap();
@@ -350,7 +364,8 @@ fn connections_leave_descriptors_for_files(server: &mut CappedServer) {
     probe.send(b"GET /livez HTTP/1.0\r\n\r\n").unwrap();
     assert!(probe.rest().unwrap().starts_with(b"HTTP/1.0 200"));
     let _others = [flood(&admin, 100), flood(&format!("127.0.0.1:{}", server.peer_port), 100)];
-    let has_logged = |it: &ServerProcess| it.log().matches("only reserved file").count() >= 2;
+    let has_logged =
+        |server: &ServerProcess| server.log().matches("only reserved file").count() >= 2;
     server.process.wait_until(has_logged).unwrap();
     pipeline_writes(&mut client, 1100);
     let data = server.directory.path().join("data");

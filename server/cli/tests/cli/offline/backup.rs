@@ -48,7 +48,8 @@ impl Scratch {
     fn run(&self, line: &str) -> CommandOutput {
         let mut command = Command::new(env!("CARGO_BIN_EXE_pinfold"));
         let output = command.current_dir(&self.0).args(line.split(' ')).output().unwrap();
-        let [out, err] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+        let [out, err] =
+            [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
         CommandOutput { out, err, status: output.status.code() }
     }
 
@@ -159,7 +160,9 @@ fn wrong_directories_are_refused_and_left_unchanged() {
 #[test]
 fn restore_reports_its_point_and_warns_past_the_end() {
     let scratch = Scratch::new();
-    ["/early", "/late"].iter().for_each(|znode| scratch.create("data", znode));
+    for znode in ["/early", "/late"] {
+        scratch.create("data", znode);
+    }
     let last = scratch.json("backup data backup")["last"].clone();
     let early = scratch.record("backup", "/early");
     let (summary, paths) = scratch.restore(&format!("backup --at {}", early["index"]));
@@ -207,7 +210,9 @@ fn replaced_records_stay_restorable_in_their_range() {
     let directory = DataDir::open(Arc::new(OsFileSystem), &scratch.path("data"), 0).unwrap();
     directory.log(LogOptions::default()).unwrap().truncate_after(tail.max(committed)).unwrap();
     drop(directory);
-    ["/new", "/newer"].iter().for_each(|znode| scratch.create("data", znode));
+    for znode in ["/new", "/newer"] {
+        scratch.create("data", znode);
+    }
     assert_eq!(scratch.json("backup data backup")["outcome"], "new_range");
 
     let at = format!("--at {}", first["last"]);
@@ -255,7 +260,9 @@ fn only_damage_between_the_snapshot_and_the_point_blocks_a_restore() {
 #[test]
 fn missing_or_shortened_log_is_reported() {
     let scratch = Scratch::new();
-    ["/one", "/two", "/three"].iter().for_each(|znode| scratch.create("data", znode));
+    for znode in ["/one", "/two", "/three"] {
+        scratch.create("data", znode);
+    }
     scratch.json("backup data backup");
     scratch.json("restore backup restored");
     assert!(scratch.lines("log verify restored").is_empty(), "a new directory has no log yet");
@@ -288,7 +295,9 @@ fn restored_server_does_not_start_after_losing_its_log() {
     let after_stop = fs::read(scratch.path("data/consensus")).unwrap();
     for register in [after_kill, after_stop] {
         fs::write(scratch.path("data/consensus"), register).unwrap();
-        files(&scratch.path("data"), "log").iter().for_each(|file| fs::remove_file(file).unwrap());
+        for file in &files(&scratch.path("data"), "log") {
+            fs::remove_file(file).unwrap();
+        }
         let error = builder().start().expect_err("the server has started").to_string();
         assert!(error.contains("are missing") && error.contains("`pinfold restore`"), "{error}");
     }
@@ -309,7 +318,9 @@ fn released_backup_is_verified_and_continued() {
     for (path, bytes) in tree(&scratch.path("backup")) {
         let to = scratch.path("data").join(path.strip_prefix(scratch.path("backup")).unwrap());
         fs::create_dir_all(to.parent().unwrap()).unwrap();
-        bytes.into_iter().for_each(|bytes| fs::write(&to, bytes).unwrap());
+        for bytes in bytes {
+            fs::write(&to, bytes).unwrap();
+        }
     }
     fs::copy(scratch.path("other/consensus"), scratch.path("data/consensus")).unwrap();
     scratch.create("data", "/later");
@@ -347,7 +358,8 @@ fn restored_files_belong_to_the_owner_of_the_directory() {
     fs::create_dir(scratch.path("service")).unwrap();
     // Only root can give the directory away. For other users, all files are their own anyway.
     let _ = chown(scratch.path("service"), Some(4321), Some(4321));
-    let owner = |path: &Path| fs::metadata(path).map(|it| (it.uid(), it.gid())).unwrap();
+    let owner =
+        |path: &Path| fs::metadata(path).map(|metadata| (metadata.uid(), metadata.gid())).unwrap();
     scratch.json("restore data service");
     scratch.json("restore data service/nested/new");
     for path in tree(&scratch.path("service")).keys() {

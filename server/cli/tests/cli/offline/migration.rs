@@ -129,7 +129,9 @@ fn backup_under_load_restores_a_consistent_state() {
     let server = start(&directory);
     let address = server.address();
     let mut client = RawClient::connect(&address);
-    ["/one", "/other"].iter().for_each(|path| drop(client.create(path, "0")));
+    for path in ["/one", "/other"] {
+        client.create(path, "0");
+    }
     // Each multi sets both znodes to the same value. In a consistent state, the two values are
     // therefore equal. They must also be at least as new as the last acknowledged write.
     let mut count = 0;

@@ -158,7 +158,7 @@ impl ActionRun<'_> {
     async fn change_queue(&self, client: &Client) -> Result<Option<TaskId>, Error> {
         let queue = TaskQueue::new(client.clone(), &self.request.path);
         let schedules = Schedules::new(client.clone(), &self.request.path);
-        let names_of = async |name| queue.aliases().await.map(|it| it.names_of([name]));
+        let names_of = async |name| queue.aliases().await.map(|aliases| aliases.names_of([name]));
         match &self.request.action {
             QueueAction::Pause => queue.pause().await?,
             QueueAction::Resume => queue.resume().await?,

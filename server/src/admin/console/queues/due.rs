@@ -25,7 +25,9 @@ impl DueCount {
     fn advance(&mut self, queue: &Inspector<'_>, budget: &mut usize) -> Result<(), Error> {
         let mut count = match self.pending.take() {
             Some(count) => count,
-            None if self.complete.as_ref().is_some_and(|it| queue.is_current(it)) => return Ok(()),
+            None if self.complete.as_ref().is_some_and(|count| queue.is_current(count)) => {
+                return Ok(());
+            }
             None => queue.start_count()?,
         };
         if queue.continue_count(&mut count, budget)? {
@@ -50,7 +52,10 @@ impl DueCounts {
             let mut share = budget / (queues.len() - at);
             budget -= share;
             // The queue may have been deleted since it was found.
-            if Inspector::open(tree, root).and_then(|it| count.advance(&it, &mut share)).is_ok() {
+            if Inspector::open(tree, root)
+                .and_then(|queue| count.advance(&queue, &mut share))
+                .is_ok()
+            {
                 self.0.insert(root.clone(), count);
             }
             budget += share;

@@ -120,7 +120,8 @@ impl QueueHistories {
     /// Returns the activity of a queue since the last recorded slot, and whether it continues the
     /// queue's history. Returns `None` for an old queue that has no history yet.
     fn unrecorded(&self, root: &str, totals: &QueueTotals) -> Option<(Bar, bool)> {
-        let known = self.by_root.get(root).and_then(|it| totals.finished_since(&it.totals));
+        let known =
+            self.by_root.get(root).and_then(|history| totals.finished_since(&history.totals));
         let is_new = match self.searched_zxid {
             Some(zxid) => totals.created.czxid > zxid,
             None => totals.created.ctime >= self.started_ms,
@@ -197,7 +198,9 @@ impl Throughput {
             return chart;
         };
         if let Some(history) = histories.by_root.get(root).filter(|_| is_continued) {
-            history.slots.iter().for_each(|(slot, activity)| chart.add_slot(*slot, *activity));
+            for (slot, activity) in &history.slots {
+                chart.add_slot(*slot, *activity);
+            }
         }
         chart.add_slot(chart.current_slot, activity);
         chart

@@ -49,7 +49,7 @@ impl Inspector<'_> {
     pub(in crate::tasks::inspect) fn relations(&self, task: &FoundTask) -> Relations {
         let links = &task.head.options.links;
         let (done, pending) = (links.inputs().into_iter())
-            .partition::<Vec<_>, _>(|it| self.has_marker(&self.layout.result(&it.expand())));
+            .partition::<Vec<_>, _>(|input| self.has_marker(&self.layout.result(&input.expand())));
         let (dependents, has_more_dependents) = self.dependents(&task.id);
         Relations {
             input_count: done.len() + pending.len(),
@@ -58,9 +58,9 @@ impl Inspector<'_> {
                 .iter()
                 .chain(&done)
                 .take(MAX_SHOWN)
-                .map(|it| self.related(*it))
+                .map(|input| self.related(*input))
                 .collect(),
-            forward: links.forward().map(|it| self.related(it)),
+            forward: links.forward().map(|target| self.related(target)),
             dependents,
             has_more_dependents,
             on_failure: label(links.on_failure()),
@@ -92,7 +92,10 @@ impl Inspector<'_> {
         let workers = self.all_children(&layout.assign()).unwrap_or_default().into_iter();
         let parents = [(TaskState::Waiting, layout.tasks(), String::new())]
             .into_iter()
-            .chain(workers.map(|(it, _)| (TaskState::Assigned, layout.assignments(&it), it)))
+            .chain(
+                workers
+                    .map(|(worker, _)| (TaskState::Assigned, layout.assignments(&worker), worker)),
+            )
             .chain([(TaskState::Dead, layout.dead(), String::new())]);
         let mut found = Vec::new();
         let mut has_more = false;

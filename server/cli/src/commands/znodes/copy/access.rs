@@ -50,7 +50,10 @@ impl Access {
         ]);
         let is_unrestricted = probed.await.is_err_and(|error| error.is(ErrorCode::BadVersion));
         let (ids, has_all_ids) = match client.who_am_i().await {
-            Ok(ids) => (ids.into_iter().map(|it| Id::new(it.scheme, it.user)).collect(), true),
+            Ok(ids) => (
+                ids.into_iter().map(|identity| Id::new(identity.scheme, identity.user)).collect(),
+                true,
+            ),
             Err(error) if error.is(ErrorCode::Unimplemented) => (configured_ids(client), false),
             Err(error) => return Err(error.into()),
         };

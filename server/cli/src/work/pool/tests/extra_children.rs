@@ -8,7 +8,7 @@ use crate::work::pool::sizing::{EXTRA_IDLE_TIME, MAX_LOADING};
 use crate::work::pool::{Pool, PoolSettings, Respawn};
 
 fn alone() -> AttemptTerms {
-    terms(|it| it.needs_own_process = true)
+    terms(|terms| terms.needs_own_process = true)
 }
 
 #[test]

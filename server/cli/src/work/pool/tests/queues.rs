@@ -7,7 +7,7 @@ use crate::work::pool::PoolSettings;
 use crate::work::pool::offers::{MAX_SILENCE, QUEUE_LENGTH};
 
 fn ordinary() -> AttemptTerms {
-    terms(|it| it.runs_at_once = true)
+    terms(|terms| terms.runs_at_once = true)
 }
 
 /// Returns a pool whose only child runs task 1, behind which task 2 waits.

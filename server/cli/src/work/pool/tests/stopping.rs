@@ -8,7 +8,7 @@ use crate::work::pool::children::{BLOCKED_TIMEOUT, CONFIRMATION_TIMEOUT, FAULT_T
 use crate::work::pool::runs::CLEANUP_TIME;
 
 fn limited() -> AttemptTerms {
-    terms(|it| it.time_limit = Some(SECOND))
+    terms(|terms| terms.time_limit = Some(SECOND))
 }
 
 /// Returns a pool whose only child runs task 1, which has no limits, and the async task 2.
@@ -63,7 +63,7 @@ fn with_stopping_neighbour(terms: AttemptTerms) -> Scene {
 
 #[test]
 fn finished_work_counts_despite_a_neighbour_a_deployment_or_an_outage() {
-    for terms in [AttemptTerms::default(), terms(|it| it.runs_once = true)] {
+    for terms in [AttemptTerms::default(), terms(|terms| terms.runs_once = true)] {
         let mut scene = with_stopping_neighbour(terms);
         assert_eq!(scene.answer(2), ["Done t-2"]);
         assert_eq!(scene.answer(1), ["Revoked t-1", "Close(1)"]);
@@ -85,7 +85,7 @@ fn result_is_discarded_if_a_stopping_task_is_cancelled_or_exceeds_its_limit() {
     scene.revoke(2, Cause::Cancelled);
     assert_eq!(scene.answer(2), ["Interrupted t-2"]);
 
-    let mut scene = with_stopping_neighbour(terms(|it| it.time_limit = Some(7 * SECOND / 2)));
+    let mut scene = with_stopping_neighbour(terms(|terms| terms.time_limit = Some(7 * SECOND / 2)));
     scene.wait(SECOND / 2);
     assert_eq!(scene.answer(2), ["Interrupted t-2"]);
 }
@@ -108,7 +108,7 @@ fn neighbour_that_does_not_stop_either_is_a_suspect() {
 
 #[test]
 fn only_attempt_in_a_shared_child_fails_rather_than_start_again() {
-    let sharing = || with_neighbour(terms(|it| it.runs_once = true));
+    let sharing = || with_neighbour(terms(|terms| terms.runs_once = true));
     let commands = sharing().crash(1);
     assert_eq!(commands, ["Suspect t-1", "Interrupted t-1", "Suspect t-2", "Failed t-2", "Spawn"]);
     let mut scene = sharing();
@@ -128,7 +128,7 @@ fn only_attempt_in_a_shared_child_fails_rather_than_start_again() {
 
 #[test]
 fn progress_extends_the_heartbeat_deadline() {
-    let mut scene = alone(terms(|it| it.heartbeat = Some(2 * SECOND)));
+    let mut scene = alone(terms(|terms| terms.heartbeat = Some(2 * SECOND)));
     scene.wait(SECOND);
     assert!(scene.pool.on_progress(1, scene.run_of(1), scene.now).is_some());
     assert_eq!(scene.wait(SECOND), NOTHING);
@@ -143,13 +143,13 @@ fn cancellation_extends_neither_the_time_limit_nor_the_session() {
     assert!(scene.pool.needs_session(1));
     assert_eq!(scene.revoke(1, Cause::Vanished), ["Cancel t-1 500ms"]);
     assert_eq!(scene.wait(SECOND / 2), ["Kill(1)", "Spawn"]);
-    assert!(!alone(terms(|it| it.may_run_through_outage = true)).pool.needs_session(1));
+    assert!(!alone(terms(|terms| terms.may_run_through_outage = true)).pool.needs_session(1));
 }
 
 #[test]
 fn cancelled_handler_does_not_outlive_the_session() {
     for is_last in [false, true] {
-        let mut scene = alone(terms(|it| it.may_run_through_outage = is_last));
+        let mut scene = alone(terms(|terms| terms.may_run_through_outage = is_last));
         assert_eq!(scene.revoke(1, Cause::Cancelled), ["Cancel t-1 3s"]);
         assert!(scene.pool.needs_session(1));
         scene.pool.on_session_lost(scene.now + SECOND / 10, scene.now);
@@ -243,8 +243,8 @@ fn handler_may_block_a_shared_child_for_a_limited_time() {
 fn error_of_unknown_origin_fails_only_a_task_that_cannot_run_again() {
     for (terms, ending) in [
         (AttemptTerms::default(), "Interrupted t-1"),
-        (terms(|it| it.is_suspect = true), "Failed t-1"),
-        (terms(|it| it.runs_once = true), "Failed t-1"),
+        (terms(|terms| terms.is_suspect = true), "Failed t-1"),
+        (terms(|terms| terms.runs_once = true), "Failed t-1"),
     ] {
         let mut scene = alone(terms);
         scene.pool.on_fault(1, "had an error", scene.now);

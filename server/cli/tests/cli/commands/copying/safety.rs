@@ -65,7 +65,9 @@ fn follow_stops_when_a_new_source_has_a_higher_zxid() {
     let replace = |scratch: &Path| {
         let other = Server::builder().data_dir(scratch.join("next")).start().unwrap();
         let mut client = RawClient::connect(&other.address());
-        (0..100).for_each(|_| _ = client.set("/", ""));
+        for warning in 0..100 {
+            |_| client.set("/", "")(warning);
+        }
         client.create("/app", "");
     };
     stops_when_the_source_returns_with(replace, "/ has lost a change of its children");
@@ -202,7 +204,8 @@ fn import_overwrites_a_znode_that_it_may_not_read() {
 #[test]
 fn interrupted_import_with_credentials_admits_only_their_owner() {
     let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
-    let lines = ["", "/a", "/b"].map(|it| format!(r#"{{"path":"{it}","acl":["world:anyone:r"]}}"#));
+    let lines =
+        ["", "/a", "/b"].map(|path| format!(r#"{{"path":"{path}","acl":["world:anyone:r"]}}"#));
     let input = lines.join("\n");
     let flags = ["--overwrite", "--auth", "digest:alice:secret"];
     stdout_of(&server, &["create", "/to"]);

@@ -19,7 +19,8 @@ fn serve(scratch: &Scratch, name: &str) -> Server {
 /// Returns the session of `client` on `server`, unless the server reports that it has expired.
 fn resume(client: &RawClient, server: &Server, last_zxid_seen: i64) -> Option<RawClient> {
     let request = ConnectRequest { last_zxid_seen, ..client.session.takeover() };
-    Some(RawClient::open(&server.address(), &request).unwrap()).filter(|it| it.session.is_granted())
+    Some(RawClient::open(&server.address(), &request).unwrap())
+        .filter(|client| client.session.is_granted())
 }
 
 #[test]

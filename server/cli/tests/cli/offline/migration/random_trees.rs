@@ -50,7 +50,9 @@ fn random_znode(rng: &mut Rng) -> Znode {
     };
     let extra = rng.choice([P::ALL, P::ALL, 0, 0, P::ADMIN, P::CREATE, P::WRITE]).unwrap();
     let mut acl = vec![Acl::new(P::READ | extra, "world", "anyone")];
-    acl.extend((rng.u8(..4) == 0).then(|| Acl::new(P::ALL, "ip", "192.0.2.1")));
+    if rng.u8(..4) == 0 {
+        acl.push(Acl::new(P::ALL, "ip", "192.0.2.1"));
+    }
     Znode { data, acl, counter: rng.choice([0, 0, 1, 40]).unwrap(), is_ephemeral: false }
 }
 
@@ -234,7 +236,9 @@ fn copy_offline(rng: &mut Rng, source: &Site, route: Route, directory: TempDir) 
         interrupt_and_repeat(rng, &["backup", from, files], &paths[1], "never complete");
         let restore = ["restore", files, to, "--skip-sequences", &skip.to_string()];
         interrupt_and_repeat(rng, &restore, &paths[2], "pinfold.id");
-        expected.values_mut().filter(|it| !it.is_ephemeral).for_each(|it| it.counter += skip);
+        for znode in expected.values_mut().filter(|znode| !znode.is_ephemeral) {
+            znode.counter += skip;
+        }
     } else {
         let export = ["export", "--zookeeper", files, "--data-dir", from];
         interrupt_and_repeat(rng, &export, &paths[1].join("version-2"), "snapshot.");
@@ -329,5 +333,7 @@ fn run_seed(seed: u64) {
 fn every_pair_of_commands_copies_a_random_tree_or_names_the_difference() {
     let seeds = std::env::var("PINFOLD_COPY_SEEDS").unwrap_or_else(|_| "1..3".to_owned());
     let (first, end) = seeds.split_once("..").expect("PINFOLD_COPY_SEEDS must be FIRST..END");
-    (first.parse().unwrap()..end.parse().unwrap()).for_each(run_seed);
+    for seed in first.parse().unwrap()..end.parse().unwrap() {
+        run_seed(seed);
+    }
 }

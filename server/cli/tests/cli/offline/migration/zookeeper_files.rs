@@ -99,7 +99,9 @@ impl ZooKeeperFiles {
         let mut args = vec!["import", "--json", "--zookeeper", &data];
         for flag in flags {
             args.push(flag);
-            args.extend((*flag == "--log-dir").then_some(&*logs));
+            if *flag == "--log-dir" {
+                args.push(&*logs);
+            }
         }
         args.push("--data-dir");
         run(&args, &[&self.path(target)])

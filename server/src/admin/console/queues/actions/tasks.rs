@@ -50,7 +50,9 @@ impl ActionRun<'_> {
     ) -> Result<Value, HttpError> {
         let acl = self.acl_for(|queue| queue.task_path(&root))?;
         let mut states = vec![JobState::Failed];
-        states.extend(include_cancelled.then_some(JobState::Cancelled));
+        if include_cancelled {
+            states.push(JobState::Cancelled);
+        }
         let tasks = self.inspect(move |queue| queue.workflow_jobs(&root, &states)).await?;
         if tasks.is_empty() {
             return Err((StatusCode::CONFLICT, "no job of the workflow has failed".to_owned()));
