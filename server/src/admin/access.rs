@@ -30,7 +30,7 @@ const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 /// The sender of an HTTP request.
 pub(super) struct Caller {
     address: IpAddr,
-    origin: Origin,
+    origin: RequestOrigin,
     /// The `Authorization` header, in ZooKeeper's format: a scheme followed by credentials.
     authorization: Option<String>,
     /// The identities established by the caller's TLS certificate.
@@ -39,7 +39,7 @@ pub(super) struct Caller {
 
 /// Where a request comes from, judging by its address and its headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Origin {
+enum RequestOrigin {
     /// A program on this machine. It may be a proxy that does not identify itself.
     Local,
     /// Another machine.
@@ -100,13 +100,13 @@ impl Caller {
         let is_forwarded = PROXY_HEADERS.iter().any(|name| headers.contains_key(name))
             || text(&SITE).is_some_and(|site| !["same-origin", "none"].contains(&site));
         let origin = if is_forwarded {
-            Origin::Forwarded
+            RequestOrigin::Forwarded
         } else if !address.is_loopback() {
-            Origin::Remote
+            RequestOrigin::Remote
         } else if is_local_host {
-            Origin::Local
+            RequestOrigin::Local
         } else {
-            Origin::Forwarded
+            RequestOrigin::Forwarded
         };
         let authorization = headers.get(AUTHORIZATION).filter(|value| !value.is_empty());
         let authorization = authorization.map(|value| config::text::decode(value.as_bytes()));
@@ -116,7 +116,7 @@ impl Caller {
     /// Checks that the caller has the given level of access.
     pub(super) fn authorize(&self, access: Access, shared: &Shared) -> Result<(), AccessError> {
         let trusts_local = shared.config.credentials.admin_trusts_local_callers;
-        let is_trusted = self.origin == Origin::Local && trusts_local;
+        let is_trusted = self.origin == RequestOrigin::Local && trusts_local;
         match access {
             Access::Metrics => Ok(()),
             Access::Operator if is_trusted => Ok(()),
@@ -164,7 +164,7 @@ impl Caller {
     fn is_administrator(&self, ids: &[Id], root_acl: &[Acl]) -> bool {
         let names_caller = |entry: &&Acl| match entry.id.scheme.as_str() {
             "world" => false,
-            "ip" => self.origin == Origin::Remote,
+            "ip" => self.origin == RequestOrigin::Remote,
             _ => true,
         };
         let named: Vec<Acl> = root_acl.iter().filter(names_caller).cloned().collect();
@@ -266,7 +266,7 @@ mod tests {
     use hyper::header::HeaderName;
     use pinfold_proto::acl::{Acl, Id, Perms};
 
-    use super::{Caller, Origin};
+    use super::{Caller, RequestOrigin};
 
     fn caller(peer: &str, headers: &[(&'static str, &str)]) -> Caller {
         let header = |(name, value): &(&'static str, &str)| {
@@ -277,7 +277,7 @@ mod tests {
     }
 
     fn is_local(peer: &str, headers: &[(&'static str, &str)]) -> bool {
-        caller(peer, headers).origin == Origin::Local
+        caller(peer, headers).origin == RequestOrigin::Local
     }
 
     #[test]

@@ -81,16 +81,16 @@ pub(super) type Query = BTreeMap<String, String>;
 /// The result of running a command.
 pub(super) struct CommandResponse {
     command: String,
-    fields: Fields,
+    fields: ResponseFields,
     error: Option<String>,
 }
 
 /// The fields of a response, in output order.
-type Fields = Vec<(Cow<'static, str>, Value)>;
+type ResponseFields = Vec<(Cow<'static, str>, Value)>;
 
 impl CommandResponse {
     /// Creates a successful response with the given fields.
-    pub(super) fn success(command: &str, fields: Fields) -> CommandResponse {
+    pub(super) fn success(command: &str, fields: ResponseFields) -> CommandResponse {
         CommandResponse { command: command.to_owned(), fields, error: None }
     }
 
@@ -148,7 +148,12 @@ impl Command {
     }
 }
 
-async fn fields(name: &str, shared: &Shared, mode: &str, query: &Query) -> Result<Fields, String> {
+async fn fields(
+    name: &str,
+    shared: &Shared,
+    mode: &str,
+    query: &Query,
+) -> Result<ResponseFields, String> {
     let connections = &shared.connections;
     let statistics = &shared.statistics;
     Ok(match name {
@@ -216,7 +221,7 @@ async fn fields(name: &str, shared: &Shared, mode: &str, query: &Query) -> Resul
     })
 }
 
-fn configuration(shared: &Shared) -> Fields {
+fn configuration(shared: &Shared) -> ResponseFields {
     let config = &shared.config;
     let [snapshots, log] = four_letter::data_directories(config);
     let (min, max) = config.session_timeouts_ms();
@@ -239,7 +244,7 @@ fn directory_sizes(shared: &Shared) -> [u64; 2] {
     four_letter::data_directories(&shared.config).map(|dir| process::directory_size(&dir))
 }
 
-fn environment() -> Fields {
+fn environment() -> ResponseFields {
     let text = process::environment();
     let pairs = text.lines().filter_map(|line| line.split_once('='));
     pairs.map(|(name, value)| (name.to_owned().into(), value.into())).collect()
@@ -257,7 +262,7 @@ async fn digests(shared: &Shared) -> Result<Value, String> {
     Ok(json!([{ "zxid": zxid, "digest": digest, "digest_version": 2 }]))
 }
 
-fn monitor(shared: &Shared, mode: &str, may_see_names: bool) -> Fields {
+fn monitor(shared: &Shared, mode: &str, may_see_names: bool) -> ResponseFields {
     let mut metrics = metrics::all(shared, mode);
     metrics.retain(|metric| may_see_names || metric.namespace.is_none());
     let value = |value| match value {
@@ -279,7 +284,7 @@ fn buffer_sizes([last, min, max]: [i64; 3]) -> Value {
     json!({ "last_buffer_size": last, "min_buffer_size": min, "max_buffer_size": max })
 }
 
-fn server_stats(shared: &Shared, mode: &str) -> Fields {
+fn server_stats(shared: &Shared, mode: &str) -> ResponseFields {
     let Statistics { latency, sent, received, auth_failed, syncs, .. } = &shared.statistics;
     let (zxid, nodes) = {
         let state = shared.state();
@@ -307,7 +312,7 @@ fn server_stats(shared: &Shared, mode: &str) -> Fields {
         "non_mtlsremote_conn_count": 0,
         "non_mtlslocal_conn_count": 0,
     });
-    let mut fields: Fields = vec![
+    let mut fields: ResponseFields = vec![
         ("version".into(), four_letter::version().into()),
         ("read_only".into(), (mode == READ_ONLY).into()),
         ("server_stats".into(), statistics),

@@ -22,7 +22,7 @@ use tokio_io_timeout::TimeoutWriter;
 use super::access::{Access, AccessError, Caller};
 use super::commands::{COMMANDS, Command, CommandResponse, Query};
 use super::console::{CONSOLE, Console, ServeLocal};
-use super::open_connections::{Activity, OpenConnections};
+use super::open_connections::{HttpActivity, OpenConnections};
 use super::prometheus::Exporter;
 use super::transfer::{RateLimits, Transfer};
 use super::{health, json};
@@ -177,7 +177,7 @@ struct HttpConnection {
     shared: Arc<Shared>,
     service: HttpService,
     peer: SocketAddr,
-    activity: Activity,
+    activity: HttpActivity,
     rate_limits: Arc<RateLimits>,
     console: Arc<Console>,
     exporter: Arc<Exporter>,

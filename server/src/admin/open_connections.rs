@@ -15,19 +15,19 @@ const MAX_CONNECTIONS: usize = 100;
 
 /// The open connections of one port, oldest first.
 #[derive(Default)]
-pub(super) struct OpenConnections(Vec<(Activity, JoinHandle<()>)>);
+pub(super) struct OpenConnections(Vec<(HttpActivity, JoinHandle<()>)>);
 
 /// The time since which a connection has had no request in progress, or `None` while it has one.
 #[derive(Clone)]
-pub(super) struct Activity(Arc<Mutex<Option<Instant>>>);
+pub(super) struct HttpActivity(Arc<Mutex<Option<Instant>>>);
 
 /// Marks a request as in progress until this value is dropped.
-pub(super) struct RequestInProgress(Activity);
+pub(super) struct RequestInProgress(HttpActivity);
 
 impl OpenConnections {
     /// Runs the future that `serve` returns as the task of a new connection. If the port is at its
     /// limit, first closes the longest-idle connection, or the oldest one if none is idle.
-    pub(super) async fn spawn<F>(&mut self, serve: impl FnOnce(Activity) -> F)
+    pub(super) async fn spawn<F>(&mut self, serve: impl FnOnce(HttpActivity) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -41,12 +41,12 @@ impl OpenConnections {
             // The socket is closed once the task has ended.
             let _ = task.await;
         }
-        let activity = Activity(Arc::new(Mutex::new(Some(Instant::now()))));
+        let activity = HttpActivity(Arc::new(Mutex::new(Some(Instant::now()))));
         self.0.push((activity.clone(), tokio::spawn(serve(activity))));
     }
 }
 
-impl Activity {
+impl HttpActivity {
     pub(super) fn begin_request(&self) -> RequestInProgress {
         *lock(&self.0) = None;
         RequestInProgress(self.clone())

@@ -29,7 +29,7 @@ use super::znodes::copy::{
 use crate::output::Progress;
 use changes::{affected_paths, is_final, read_changes};
 use history::History;
-use target::Target;
+use target::MirrorTarget;
 
 /// The warning printed at startup, which lists the state that the client protocol cannot copy.
 const NOT_COPIED_WARNING: &str = "\
@@ -76,7 +76,7 @@ pub(crate) async fn follow(arguments: &Follow) -> Result<u8, Failure> {
     options.hosts.clone_from(&arguments.source);
     options.unread_event_limit = MAX_UNREAD_EVENTS;
     let source = Client::connect(options).await?;
-    let target = Target::new(target, arguments.overwrite);
+    let target = MirrorTarget::new(target, arguments.overwrite);
     let mut mirror = Mirror {
         source,
         history: History::default(),
@@ -93,7 +93,7 @@ pub(crate) async fn follow(arguments: &Follow) -> Result<u8, Failure> {
 struct Mirror {
     source: Client,
     history: History,
-    target: Target,
+    target: MirrorTarget,
     /// `true` once the initial copy is complete.
     has_copied: bool,
     /// The jobs of the last warning.
@@ -220,7 +220,7 @@ impl Mirror {
             }
             let mut paths = affected_paths(&self.source, events);
             paths.extend(postponed.keys().cloned());
-            let Target { access, known, .. } = &self.target;
+            let MirrorTarget { access, known, .. } = &self.target;
             let mut found = FoundTree::new();
             let read = read_changes(&self.source, access, known, &mut found, paths).await?;
             let is_gone =

@@ -26,7 +26,7 @@ pub(super) struct Expectation<'a> {
 }
 
 /// The end of a log that is not known to be incomplete.
-pub(super) struct Ending {
+pub(super) struct CheckedLog {
     /// The index of the last record.
     pub(super) last: u64,
     /// Warnings about files that may be missing.
@@ -84,7 +84,7 @@ impl<'a> Expectation<'a> {
     }
 
     /// Returns an error if a log that ends with record `last` lacks records.
-    pub(super) fn check(self, last: u64, end: &LogEnd) -> Result<Ending, OfflineError> {
+    pub(super) fn check(self, last: u64, end: &LogEnd) -> Result<CheckedLog, OfflineError> {
         let path = self.view.path().display();
         let committed = self.hard_state().map_or(0, |state| state.commit);
         let (needed, evidence) = match self.view.scope() {
@@ -104,7 +104,7 @@ impl<'a> Expectation<'a> {
                 "the log of {path} ends at record {last}, but {evidence} record {needed}"
             )));
         }
-        let mut ending = Ending { last, gaps: self.gaps, torn: None };
+        let mut ending = CheckedLog { last, gaps: self.gaps, torn: None };
         match end {
             _ if has_no_log || self.view.scope().is_some() => {}
             LogEnd::Torn(file, offset) => {
@@ -133,7 +133,7 @@ impl<'a> Expectation<'a> {
 }
 
 /// Reads the log after the newest snapshot, and returns an error if it is damaged or incomplete.
-pub(super) fn check_log(view: &Inspection) -> Result<Ending, OfflineError> {
+pub(super) fn check_log(view: &Inspection) -> Result<CheckedLog, OfflineError> {
     retry_read(|| {
         let expectation = Expectation::read(view)?;
         let mut last = expectation.newest.index;

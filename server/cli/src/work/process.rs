@@ -20,7 +20,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::mpsc::{Sender, UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, timeout};
 
-use self::socket::{ChildSocket, Transfer};
+use self::socket::{ChildSocket, SocketEvent};
 use super::pool::{ChildExit, ChildId};
 use super::protocol::{ChildMessage, SupervisorMessage};
 use crate::commands::{clone_stdio, self_exe, send_streams};
@@ -292,8 +292,8 @@ impl Process {
                     }
                 }
                 transfer = self.socket.transfer() => match transfer.map_err(unreadable)? {
-                    Transfer::Read => self.deliver().await?,
-                    Transfer::Closed => closed_at = Some(Instant::now()),
+                    SocketEvent::Read => self.deliver().await?,
+                    SocketEvent::Closed => closed_at = Some(Instant::now()),
                 },
                 () = exit_deadline => return Err("closed its socket, descriptor 3".to_owned()),
             }

@@ -5,13 +5,16 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::Fields;
+use super::ResponseFields;
 use crate::admin::four_letter::{clients, dump, watches};
 use crate::connection::{Connection, Connections};
 use crate::shared::Shared;
 
 /// Lists all connections. Connections to the TLS-only port are reported in a separate field.
-pub(super) fn connections(connections: &Connections, describe: fn(&Connection) -> Value) -> Fields {
+pub(super) fn connections(
+    connections: &Connections,
+    describe: fn(&Connection) -> Value,
+) -> ResponseFields {
     let all = connections.all();
     let (secure, plain): (Vec<_>, Vec<_>) = all.iter().partition(|client| client.is_secure());
     let list = |group: Vec<&Arc<Connection>>| {
@@ -61,7 +64,7 @@ pub(super) fn detailed(connection: &Connection) -> Value {
 
 /// Lists the sessions and their ephemeral znodes. The sessions are grouped by expiry time, which is
 /// measured on the server's monotonic clock.
-pub(super) async fn dump(shared: &Shared) -> Fields {
+pub(super) async fn dump(shared: &Shared) -> ResponseFields {
     let interval_ms = i64::from(shared.config.tick_time_ms).max(1);
     let mut expiries: BTreeMap<String, Vec<i64>> = BTreeMap::new();
     for (id, expires_ms) in dump::sessions(shared).await {
@@ -78,14 +81,14 @@ pub(super) async fn dump(shared: &Shared) -> Fields {
     ]
 }
 
-pub(super) fn watches(connections: &Connections) -> Fields {
+pub(super) fn watches(connections: &Connections) -> ResponseFields {
     let sessions = watches::by_session(connections).into_iter().map(|(session, paths)| {
         (session.to_string(), paths.iter().map(|path| &**path).collect::<Value>())
     });
     vec![("session_id_to_watched_paths".into(), sessions.collect())]
 }
 
-pub(super) fn watches_by_path(connections: &Connections) -> Fields {
+pub(super) fn watches_by_path(connections: &Connections) -> ResponseFields {
     let paths = watches::sessions_by_path(connections).into_iter();
     let paths = paths.map(|(path, sessions)| (path.to_string(), json!(sessions)));
     vec![("path_to_session_ids".into(), paths.collect())]

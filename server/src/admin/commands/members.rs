@@ -3,10 +3,10 @@
 use pinfold_proto::Member;
 use serde_json::{Map, Value, json};
 
-use super::Fields;
+use super::ResponseFields;
 use crate::shared::Shared;
 
-pub(super) async fn leader(shared: &Shared) -> Result<Fields, String> {
+pub(super) async fn leader(shared: &Shared) -> Result<ResponseFields, String> {
     if !shared.config.is_distributed() {
         return Err("server is not initialized".to_owned());
     }
@@ -32,7 +32,7 @@ async fn resolve_address(member: &Member) -> String {
     first.map_or(host, |address| address.ip().to_string())
 }
 
-pub(super) fn voting_view(shared: &Shared) -> Fields {
+pub(super) fn voting_view(shared: &Shared) -> ResponseFields {
     let mut view = Map::new();
     if shared.config.is_distributed() {
         let members = shared.members().members;
@@ -55,7 +55,7 @@ pub(super) fn voting_view(shared: &Shared) -> Fields {
 }
 
 /// Lists the observers that are in sync. The list is empty unless this server is the leader.
-pub(super) fn observers(shared: &Shared, mode: &str) -> Fields {
+pub(super) fn observers(shared: &Shared, mode: &str) -> ResponseFields {
     let members = shared.members().members;
     let synced = shared.synced_members();
     let followers = synced.iter().filter(|_| mode == "leader").filter_map(|id| members.get(id));
@@ -70,7 +70,7 @@ pub(super) fn observers(shared: &Shared, mode: &str) -> Fields {
     ]
 }
 
-pub(super) fn state(shared: &Shared, mode: &str) -> Fields {
+pub(super) fn state(shared: &Shared, mode: &str) -> ResponseFields {
     let members = shared.members().members;
     let own = members.get(&shared.id).filter(|_| shared.config.is_distributed());
     let Some(own) = own else {

@@ -67,7 +67,7 @@ pub(super) struct QueueMetrics {
 }
 
 /// The work of one background round for a queue.
-struct Round {
+struct QueueRound {
     root: String,
     /// The new count of the backlog, or `None` if the last one is still current.
     count: Option<BacklogCount>,
@@ -75,7 +75,7 @@ struct Round {
 }
 
 /// Continues a pass over a queue within a budget of reads, and returns `true` once it is complete.
-type Step<T> = fn(&Inspector<'_>, &mut T, &mut usize) -> Result<bool, Error>;
+type PassStep<T> = fn(&Inspector<'_>, &mut T, &mut usize) -> Result<bool, Error>;
 
 impl QueueMetrics {
     pub(super) fn new(shared: Arc<Shared>) -> QueueMetrics {
@@ -175,14 +175,15 @@ impl QueueMetrics {
             let started = Instant::now();
             let metrics = self.clone();
             let rounds = self.shared.environment.offload(move || metrics.start_rounds()).await;
-            for Round { root, count, survey } in rounds.unwrap_or_default() {
-                let step: Step<_> = |queue, count, budget| queue.continue_count(count, budget);
+            for QueueRound { root, count, survey } in rounds.unwrap_or_default() {
+                let step: PassStep<_> = |queue, count, budget| queue.continue_count(count, budget);
                 if let Some(count) = count
                     && let Some(count) = self.finish(&root, count, step).await
                 {
                     lock(&self.backlogs).insert(root.clone(), count);
                 }
-                let step: Step<_> = |queue, survey, budget| queue.continue_survey(survey, budget);
+                let step: PassStep<_> =
+                    |queue, survey, budget| queue.continue_survey(survey, budget);
                 if let Some(survey) = self.finish(&root, survey, step).await {
                     lock(&self.surveys).insert(root, survey);
                 }
@@ -192,7 +193,7 @@ impl QueueMetrics {
     }
 
     /// Starts a round for each exported queue, and forgets the other queues.
-    fn start_rounds(&self) -> Vec<Round> {
+    fn start_rounds(&self) -> Vec<QueueRound> {
         let (roots, _) = self.roots();
         let is_exported = |root: &String| roots.binary_search(root).is_ok();
         lock(&self.backlogs).retain(|root, _| is_exported(root));
@@ -205,7 +206,7 @@ impl QueueMetrics {
                 _ => Some(queue.start_count()?),
             };
             let last = lock(&self.surveys).get(root).cloned();
-            Ok(Round { root: root.clone(), count, survey: queue.start_survey(last.as_ref())? })
+            Ok(QueueRound { root: root.clone(), count, survey: queue.start_survey(last.as_ref())? })
         };
         roots
             .iter()
@@ -218,7 +219,7 @@ impl QueueMetrics {
         self: &Arc<Self>,
         root: &str,
         mut pass: T,
-        step: Step<T>,
+        step: PassStep<T>,
     ) -> Option<T> {
         loop {
             let metrics = self.clone();

@@ -29,7 +29,7 @@ pub(crate) struct Certificates {
 }
 
 /// The latest value of one series.
-struct Sample {
+struct Measurement {
     family: Family,
     labels: Vec<(&'static str, String)>,
     value: u64,
@@ -38,7 +38,7 @@ struct Sample {
 pub(super) struct ResourceMetrics {
     shared: Arc<Shared>,
     certificates: Certificates,
-    samples: Mutex<Vec<Sample>>,
+    samples: Mutex<Vec<Measurement>>,
 }
 
 impl ResourceMetrics {
@@ -58,16 +58,16 @@ impl ResourceMetrics {
     }
 
     pub(super) fn export(&self, exposition: &mut Exposition) {
-        for Sample { family, labels, value } in &*lock(&self.samples) {
+        for Measurement { family, labels, value } in &*lock(&self.samples) {
             let labels: Vec<_> = labels.iter().map(|(name, value)| (*name, &**value)).collect();
             exposition.gauge(*family, &labels, value);
         }
     }
 
-    fn measure(&self) -> Vec<Sample> {
+    fn measure(&self) -> Vec<Measurement> {
         let config = &self.shared.config;
         let log_bytes = directory_size(&config.log_segment_dir());
-        let mut samples = vec![Sample { family: LOG, labels: Vec::new(), value: log_bytes }];
+        let mut samples = vec![Measurement { family: LOG, labels: Vec::new(), value: log_bytes }];
         samples.extend(measure_disk("data", &config.data_dir));
         samples.extend(config.storage.log_dir.iter().flat_map(|path| measure_disk("log", path)));
         let ports = [
@@ -78,7 +78,7 @@ impl ResourceMetrics {
         for (port, tls) in ports {
             for (position, expiry) in (1..).zip(tls.map(TlsServer::expiries).unwrap_or_default()) {
                 let labels = vec![("port", port.to_owned()), ("position", format!("{position}"))];
-                samples.push(Sample { family: EXPIRY, labels, value: expiry.as_secs() });
+                samples.push(Measurement { family: EXPIRY, labels, value: expiry.as_secs() });
             }
         }
         samples
@@ -86,9 +86,9 @@ impl ResourceMetrics {
 }
 
 /// Measures the file system of `path`. Returns nothing if the directory does not exist yet.
-fn measure_disk(directory: &str, path: &Path) -> Vec<Sample> {
+fn measure_disk(directory: &str, path: &Path) -> Vec<Measurement> {
     let Ok(disk) = rustix::fs::statvfs(path) else { return Vec::new() };
-    let sample = |family, blocks: u64| Sample {
+    let sample = |family, blocks: u64| Measurement {
         family,
         labels: vec![("directory", directory.to_owned())],
         value: blocks.saturating_mul(disk.f_frsize),

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::Inspector;
 use super::excerpt::PREVIEW;
-use super::scan::Scan;
+use super::scan::RecordCursor;
 use super::search::JobQuery;
 use super::task::TaskRow;
 use crate::tasks::model::state::JobState;
@@ -49,7 +49,7 @@ impl Inspector<'_> {
             ..JobQuery::default()
         });
         let after = filter.after.as_deref();
-        let mut scan = Scan::new(self, [filter.place], after, filter.is_descending);
+        let mut scan = RecordCursor::new(self, [filter.place], after, filter.is_descending);
         let mut tasks = Vec::new();
         while tasks.len() < filter.limit
             && let Some((task, _)) = scan.next_match(&selection)?

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::Inspector;
 use super::excerpt::label;
-use super::scan::Scan;
+use super::scan::RecordCursor;
 use super::search::JobQuery;
 use crate::tasks::model::error_kind::pattern_of;
 use crate::tasks::model::state::JobState;
@@ -20,7 +20,7 @@ const MAX_ENTRIES: usize = 500;
 const MAX_PATTERNS: usize = 8;
 
 /// The number of jobs in each state that has any.
-pub(super) type StateCounts = BTreeMap<JobState, u64>;
+pub(super) type JobsByState = BTreeMap<JobState, u64>;
 
 /// The counts of a range of jobs. The caller adds up those of consecutive ranges.
 #[derive(Debug, Serialize)]
@@ -34,7 +34,7 @@ pub struct Overview {
 #[derive(Debug, Default, Serialize)]
 struct TaskCounts {
     task: String,
-    counts: StateCounts,
+    counts: JobsByState,
     /// Why the newest waiting job has not started.
     wait: Option<WaitReason>,
 }
@@ -46,7 +46,7 @@ struct FailureGroup {
     /// The type of the exception, or the cause of a failure without an exception.
     error: String,
     #[serde(flatten)]
-    tally: Tally,
+    tally: ErrorTally,
     /// The group's jobs, counted by message pattern, or `None` if there are too many patterns.
     messages: Option<Vec<MessageGroup>>,
 }
@@ -55,19 +55,19 @@ struct FailureGroup {
 struct MessageGroup {
     pattern: String,
     #[serde(flatten)]
-    tally: Tally,
+    tally: ErrorTally,
 }
 
 #[derive(Debug, Default, Serialize)]
-struct Tally {
+struct ErrorTally {
     /// The failed jobs, and the waiting and delayed jobs that have attempts left.
-    counts: StateCounts,
+    counts: JobsByState,
     latest_ms: i64,
     latest_job: String,
     latest_message: String,
 }
 
-impl Tally {
+impl ErrorTally {
     fn add(&mut self, job: &FoundTask, state: JobState) {
         *self.counts.entry(state).or_default() += 1;
         // The failed attempt of an unfinished job has created the job's current znode.
@@ -86,7 +86,7 @@ impl FailureGroup {
         let Some(messages) = &mut self.messages else { return };
         let pattern = pattern_of(job.error_message());
         let at = messages.iter().position(|known| known.pattern == pattern).unwrap_or_else(|| {
-            messages.push(MessageGroup { pattern, tally: Tally::default() });
+            messages.push(MessageGroup { pattern, tally: ErrorTally::default() });
             messages.len() - 1
         });
         messages[at].tally.add(job, state);
@@ -113,7 +113,7 @@ impl Inspector<'_> {
         let aliases = self.aliases();
         let places = selection.places();
         let context = self.wait_context(places.first().copied().unwrap_or(TaskState::Done))?;
-        let mut scan = Scan::new(self, places, after, true);
+        let mut scan = RecordCursor::new(self, places, after, true);
         let mut tasks = BTreeMap::<String, TaskCounts>::new();
         let mut failures = BTreeMap::new();
         while tasks.len() + failures.len() < MAX_ENTRIES
@@ -130,7 +130,7 @@ impl Inspector<'_> {
             let group = group.or_insert_with_key(|(task, error)| FailureGroup {
                 task: task.clone(),
                 error: error.clone(),
-                tally: Tally::default(),
+                tally: ErrorTally::default(),
                 messages: Some(Vec::new()),
             });
             group.add(&job, state);

@@ -18,16 +18,21 @@ pub(super) const STEP: usize = 10_000;
 const BYTES_PER_READ: usize = 4_096;
 
 /// The record of a job that the user may read.
-pub(super) struct Record {
+pub(super) struct JobRecord {
     id: TaskId,
     pub(super) place: TaskState,
     worker: String,
     pub(super) znode: StoredZnode,
 }
 
-impl Record {
-    fn of((name, znode): ListedChild, place: TaskState, worker: &str) -> Option<Record> {
-        Some(Record { id: TaskId::parse(&name)?, place, worker: worker.to_owned(), znode: znode? })
+impl JobRecord {
+    fn of((name, znode): ListedChild, place: TaskState, worker: &str) -> Option<JobRecord> {
+        Some(JobRecord {
+            id: TaskId::parse(&name)?,
+            place,
+            worker: worker.to_owned(),
+            znode: znode?,
+        })
     }
 
     pub(super) fn decode(self) -> FoundTask {
@@ -36,17 +41,17 @@ impl Record {
 }
 
 /// The records of one place that a scan has not returned yet.
-struct Source {
+struct PlaceCursor {
     place: TaskState,
-    buffered: VecDeque<Record>,
+    buffered: VecDeque<JobRecord>,
     /// The name of the last child that was listed.
     position: Option<String>,
     is_exhausted: bool,
 }
 
-pub(super) struct Scan<'a> {
+pub(super) struct RecordCursor<'a> {
     queue: &'a Inspector<'a>,
-    sources: Vec<Source>,
+    sources: Vec<PlaceCursor>,
     is_descending: bool,
     /// The last job that was returned.
     last: Option<TaskId>,
@@ -55,15 +60,15 @@ pub(super) struct Scan<'a> {
     holders: HashMap<String, Holder>,
 }
 
-impl<'a> Scan<'a> {
+impl<'a> RecordCursor<'a> {
     /// Prepares to read the jobs in `places` that follow the ID `after`.
     pub(super) fn new(
         queue: &'a Inspector<'a>,
         places: impl IntoIterator<Item = TaskState>,
         after: Option<&str>,
         is_descending: bool,
-    ) -> Scan<'a> {
-        let sources = places.into_iter().map(|place| Source {
+    ) -> RecordCursor<'a> {
+        let sources = places.into_iter().map(|place| PlaceCursor {
             place,
             buffered: VecDeque::new(),
             position: after.map(str::to_owned),
@@ -72,11 +77,11 @@ impl<'a> Scan<'a> {
         let sources = sources.collect();
         let now_ms = queue.tree.now_ms();
         let holders = HashMap::new();
-        Scan { queue, sources, is_descending, last: None, budget: STEP, now_ms, holders }
+        RecordCursor { queue, sources, is_descending, last: None, budget: STEP, now_ms, holders }
     }
 
-    pub(super) fn with_budget(self, budget: usize) -> Scan<'a> {
-        Scan { budget, ..self }
+    pub(super) fn with_budget(self, budget: usize) -> RecordCursor<'a> {
+        RecordCursor { budget, ..self }
     }
 
     pub(super) fn charge(&mut self, reads: usize) {
@@ -84,7 +89,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Returns the next record, or `None` if there is none or the budget is used up.
-    pub(super) fn next(&mut self) -> Result<Option<Record>, Error> {
+    pub(super) fn next(&mut self) -> Result<Option<JobRecord>, Error> {
         while self.budget > 0 {
             self.refill()?;
             let heads = self.sources.iter_mut().map(|source| &mut source.buffered);
@@ -136,7 +141,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-impl Source {
+impl PlaceCursor {
     fn read(&mut self, queue: &Inspector<'_>, is_descending: bool) -> Result<(), Error> {
         let place = self.place;
         let after = self.position.as_deref();
@@ -159,14 +164,14 @@ impl Source {
         let batch = queue.tree.children(&queue.parent_path(place), after, is_descending, BATCH)?;
         self.is_exhausted = batch.len() < BATCH;
         self.position = batch.last().map(|(name, _)| name.clone());
-        self.buffered.extend(batch.into_iter().filter_map(|child| Record::of(child, place, "")));
+        self.buffered.extend(batch.into_iter().filter_map(|child| JobRecord::of(child, place, "")));
         Ok(())
     }
 }
 
 impl Inspector<'_> {
     /// Returns the assignments that the user may read.
-    fn assignments(&self) -> Result<Vec<Record>, Error> {
+    fn assignments(&self) -> Result<Vec<JobRecord>, Error> {
         let mut records = Vec::new();
         for (worker, _) in self.all_children(&self.layout.assign())? {
             let children = match self.all_children(&self.layout.assignments(&worker)) {
@@ -174,7 +179,7 @@ impl Inspector<'_> {
                 listed => listed?.into_iter(),
             };
             records.extend(
-                children.filter_map(|child| Record::of(child, TaskState::Assigned, &worker)),
+                children.filter_map(|child| JobRecord::of(child, TaskState::Assigned, &worker)),
             );
         }
         Ok(records)

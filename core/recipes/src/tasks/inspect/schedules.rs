@@ -14,12 +14,12 @@ use crate::tasks::model::schedule::record::ScheduleRecord;
 pub struct ScheduleView {
     name: String,
     #[serde(flatten)]
-    definition: Option<ScheduleDefinition>,
+    definition: Option<DefinitionView>,
     error: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
-struct ScheduleDefinition {
+struct DefinitionView {
     #[serde(flatten)]
     timing: Timing,
     missed: MissedTimes,
@@ -54,10 +54,10 @@ impl Inspector<'_> {
         Ok((views.collect(), next))
     }
 
-    fn definition(&self, record: ScheduleRecord) -> ScheduleDefinition {
+    fn definition(&self, record: ScheduleRecord) -> DefinitionView {
         let skips_overlap = record.overlap() == Overlap::Skip;
         let status = record.status(String::new(), self.tree.now_ms());
-        ScheduleDefinition {
+        DefinitionView {
             timing: status.schedule.timing,
             missed: status.schedule.missed,
             skips_overlap,

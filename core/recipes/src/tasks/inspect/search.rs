@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::Inspector;
 use super::excerpt::PREVIEW;
-use super::scan::Scan;
+use super::scan::RecordCursor;
 use super::task::TaskRow;
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::selection::text::TextSearch;
@@ -46,7 +46,7 @@ impl Inspector<'_> {
     }
 }
 
-impl Scan<'_> {
+impl RecordCursor<'_> {
     /// Returns the next selected job, with its state.
     pub(super) fn next_match(
         &mut self,
@@ -99,7 +99,7 @@ impl Inspector<'_> {
         let selection = self.selection_of(query);
         let places = selection.places();
         let context = self.wait_context(places.first().copied().unwrap_or(TaskState::Done))?;
-        let mut scan = Scan::new(self, places, after, is_descending);
+        let mut scan = RecordCursor::new(self, places, after, is_descending);
         let mut jobs = Vec::new();
         while jobs.len() < limit
             && let Some((job, _)) = scan.next_match(&selection)?
@@ -118,7 +118,7 @@ impl Inspector<'_> {
         let selection = self.selection_of(query);
         let mut ids = Vec::new();
         let mut zxid = 0;
-        let mut scan = Scan::new(self, selection.places(), after, true);
+        let mut scan = RecordCursor::new(self, selection.places(), after, true);
         while let Some((job, _)) = scan.next_match(&selection)? {
             ids.push(job.id.to_string());
             zxid = zxid.max(job.stat.czxid);

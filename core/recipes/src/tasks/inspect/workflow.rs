@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use super::Inspector;
 use super::excerpt::{PREVIEW, label};
-use super::overview::StateCounts;
-use super::scan::{Record, STEP, Scan};
+use super::overview::JobsByState;
+use super::scan::{JobRecord, RecordCursor, STEP};
 use super::task::TaskRow;
 use super::task::related::RelatedTask;
 use crate::base::payload::split;
@@ -43,9 +43,9 @@ const URGENCY: [JobState; 7] = [
 #[derive(Debug, Serialize)]
 pub struct WorkflowView {
     root: TaskRow,
-    counts: StateCounts,
+    counts: JobsByState,
     /// The jobs by task. Inputs come before their dependents.
-    steps: Vec<Step>,
+    steps: Vec<StepView>,
     /// The number of tasks, which can exceed the number of steps that are shown.
     step_count: usize,
     /// The job whose failure or cancellation has led to the others.
@@ -57,15 +57,15 @@ pub struct WorkflowView {
 }
 
 #[derive(Debug, Serialize)]
-struct Step {
+struct StepView {
     task: String,
-    counts: StateCounts,
+    counts: JobsByState,
     /// The jobs that need attention most.
     jobs: Vec<TaskRow>,
 }
 
 /// The fields that are kept of each job while a workflow is read.
-struct Member {
+struct WorkflowJob {
     task: String,
     state: JobState,
     /// The length of the shortest path from the root.
@@ -74,24 +74,24 @@ struct Member {
     failed_input: Option<CompactId>,
 }
 
-impl Member {
+impl WorkflowJob {
     fn is_dead(&self) -> bool {
         matches!(self.state, JobState::Failed | JobState::Cancelled)
     }
 }
 
 #[derive(Default)]
-struct Members {
-    by_id: BTreeMap<CompactId, Member>,
+struct WorkflowJobs {
+    by_id: BTreeMap<CompactId, WorkflowJob>,
     unavailable: usize,
     is_truncated: bool,
 }
 
-impl Members {
+impl WorkflowJobs {
     /// Follows the failed inputs of the root. If the root has not failed, returns the job that was
     /// the first to fail by itself.
     fn first_failure(&self, root: CompactId) -> Option<CompactId> {
-        let is_dead = |id: &CompactId| self.by_id.get(id).is_some_and(Member::is_dead);
+        let is_dead = |id: &CompactId| self.by_id.get(id).is_some_and(WorkflowJob::is_dead);
         let input = |id: &CompactId| self.by_id[id].failed_input.filter(is_dead);
         // The limit ends a cycle of returned outputs.
         let chain = std::iter::successors(Some(root).filter(is_dead), input).take(self.by_id.len());
@@ -104,8 +104,8 @@ impl Members {
         })
     }
 
-    fn count<'a>(&self, ids: impl IntoIterator<Item = &'a CompactId>) -> StateCounts {
-        let mut counts = StateCounts::new();
+    fn count<'a>(&self, ids: impl IntoIterator<Item = &'a CompactId>) -> JobsByState {
+        let mut counts = JobsByState::new();
         for id in ids {
             *counts.entry(self.by_id[id].state).or_default() += 1;
         }
@@ -143,7 +143,7 @@ impl Inspector<'_> {
                 URGENCY.iter().position(|state| *state == members.by_id[id].state)
             });
             let jobs = ids.iter().take(MAX_JOBS_PER_STEP).filter_map(row).collect();
-            Step { task: task.to_owned(), counts: members.count(&ids), jobs }
+            StepView { task: task.to_owned(), counts: members.count(&ids), jobs }
         });
         let first_failure = CompactId::of(root).and_then(|root| members.first_failure(root));
         Ok(WorkflowView {
@@ -167,8 +167,8 @@ impl Inspector<'_> {
             .collect()
     }
 
-    fn members(&self, root: &TaskId) -> Members {
-        let mut members = Members::default();
+    fn members(&self, root: &TaskId) -> WorkflowJobs {
+        let mut members = WorkflowJobs::default();
         let Some(mut workflow) = CompactId::of(root).map(Workflow::new) else { return members };
         for depth in 0.. {
             let unread = workflow.take_unread();
@@ -177,7 +177,7 @@ impl Inspector<'_> {
             }
             for id in unread {
                 if members.by_id.len() + members.unavailable == MAX_MEMBERS {
-                    return Members { is_truncated: true, ..members };
+                    return WorkflowJobs { is_truncated: true, ..members };
                 }
                 let Some(job) = self.member(id) else {
                     members.unavailable += 1;
@@ -187,7 +187,9 @@ impl Inspector<'_> {
                 let state = self.standing(&job).state();
                 workflow.add(&job, state);
                 let FoundTask { ended_ms, failed_input, .. } = job;
-                members.by_id.insert(id, Member { task, state, depth, ended_ms, failed_input });
+                members
+                    .by_id
+                    .insert(id, WorkflowJob { task, state, depth, ended_ms, failed_input });
             }
         }
         members
@@ -239,7 +241,7 @@ impl Inspector<'_> {
     fn edges_around(&self, job: &TaskId) -> Result<BTreeMap<CompactId, Vec<CompactId>>, Error> {
         let mut edges = BTreeMap::<_, Vec<_>>::new();
         for is_descending in [false, true] {
-            let scan = Scan::new(self, PLACES, Some(job.as_str()), is_descending);
+            let scan = RecordCursor::new(self, PLACES, Some(job.as_str()), is_descending);
             let mut scan = scan.with_budget(SEARCH_BUDGET);
             while let Some(record) = scan.next()? {
                 let Some(other) = may_have_inputs(&record).then(|| record.decode()) else {
@@ -257,7 +259,7 @@ impl Inspector<'_> {
 }
 
 /// Returns `false` for most records without inputs, at less cost than decoding them.
-fn may_have_inputs(record: &Record) -> bool {
+fn may_have_inputs(record: &JobRecord) -> bool {
     match record.place {
         TaskState::Done => {
             split(&record.znode.data).is_ok_and(|(header, _)| header.contains("\"inputs\""))

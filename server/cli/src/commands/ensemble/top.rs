@@ -62,11 +62,11 @@ impl Metrics {
 
 /// The most recent sample of a server.
 #[derive(Clone, Default)]
-struct Monitor {
+struct Sampler {
     last: Option<(Instant, Metrics)>,
 }
 
-impl Monitor {
+impl Sampler {
     /// Queries the server and returns its output line. The request rate covers the time since the
     /// previous sample.
     async fn sample(&mut self, server: &Server, as_json: bool) -> String {
@@ -112,7 +112,7 @@ pub(super) async fn top(arguments: &Top) -> Result<u8, Failure> {
     let work = async |client: &Client| {
         let mut list = ServerList::find(client).await?;
         list.report_unlocated();
-        let mut monitors = vec![Monitor::default(); list.servers.len()];
+        let mut monitors = vec![Sampler::default(); list.servers.len()];
         let mut ticks = tokio::time::interval((*every).max(Duration::from_millis(100)));
         let mut remaining = count.unwrap_or(u64::MAX);
         while remaining > 0 {

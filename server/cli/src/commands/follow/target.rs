@@ -13,7 +13,7 @@ use crate::commands::znodes::copy::{
 use crate::output::Progress;
 
 /// The target, with a record of what `follow` has written to it.
-pub(super) struct Target {
+pub(super) struct MirrorTarget {
     pub(super) client: Client,
     pub(super) access: Access,
     /// The persistent znodes of the target. This is empty until the target has been read.
@@ -27,9 +27,9 @@ pub(super) struct Target {
     overwrites: bool,
 }
 
-impl Target {
-    pub(super) fn new(client: Client, overwrites: bool) -> Target {
-        Target {
+impl MirrorTarget {
+    pub(super) fn new(client: Client, overwrites: bool) -> MirrorTarget {
+        MirrorTarget {
             client,
             access: Access::default(),
             known: Tree::new(),

@@ -90,9 +90,9 @@ impl Formatter {
     }
 }
 
-/// The marks that the lines of an input carry. The input may be several exports, or be reordered.
+/// The framing that the lines of an input carry. The input may be several exports, or be reordered.
 #[derive(Default)]
-struct Marks {
+struct Framing {
     starts: u64,
     ends: u64,
     /// The number of znodes that the ends announce.
@@ -100,7 +100,7 @@ struct Marks {
     lines: u64,
 }
 
-impl Marks {
+impl Framing {
     fn add(&mut self, line: &Exported) {
         self.starts += u64::from(line.format.is_some_and(|format| format > 1));
         self.ends += u64::from(line.total.is_some());
@@ -110,7 +110,7 @@ impl Marks {
 
     /// Fails if an export in the input `name` lacks its end.
     fn check(&self, name: &str) -> Result<(), Failure> {
-        let Marks { lines, total, .. } = self;
+        let Framing { lines, total, .. } = self;
         if *lines == 0 {
             let reason = "contains no znodes; expected the output of `pinfold export`";
             return Err(Failure::System(format!("{name} {reason}")));
@@ -144,7 +144,7 @@ pub(super) fn read_export(file: Option<&Path>, max_request: usize) -> Result<Tre
     let max_line = (max_request + 1).saturating_mul(LINE_EXPANSION);
     let mut znodes = BTreeMap::new();
     let progress = Progress::counting("reading lines", None);
-    let mut marks = Marks::default();
+    let mut framing = Framing::default();
     for number in 1_u64.. {
         let place = || format!("{name}, line {number}");
         let line = read_line(&mut input, max_line).map_err(|error| input_failure(&place(), &error));
@@ -152,12 +152,12 @@ pub(super) fn read_export(file: Option<&Path>, max_request: usize) -> Result<Tre
         let invalid =
             |reason: String| Failure::System(format!("{}: {}", place(), text::line(&reason)));
         let Some(exported) = parse_line(&line).map_err(invalid)? else { continue };
-        marks.add(&exported);
+        framing.add(&exported);
         znodes.extend([to_znode(exported, max_request).map_err(invalid)?]);
         progress.add(1);
     }
     drop(progress);
-    marks.check(&name)?;
+    framing.check(&name)?;
     guess_missing_sequences(&mut znodes);
     Ok(znodes)
 }

@@ -161,18 +161,18 @@ pub(super) enum SlotStage {
 
 /// A limit on the time of an attempt. Its `Display` output is the reason for exceeding it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Limit {
+pub(super) enum AttemptLimit {
     Total(Duration),
     Heartbeat(Duration),
 }
 
-impl fmt::Display for Limit {
+impl fmt::Display for AttemptLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Limit::Total(limit) => {
+            AttemptLimit::Total(limit) => {
                 write!(f, "not done within the time limit of {} ms", limit.as_millis())
             }
-            Limit::Heartbeat(limit) => {
+            AttemptLimit::Heartbeat(limit) => {
                 write!(f, "no sign of progress for {} ms", limit.as_millis())
             }
         }
@@ -260,15 +260,17 @@ impl Slot {
     }
 
     /// Returns the next limit that an active task exceeds, and the time at which it does.
-    pub(super) fn deadline(&self) -> Option<(Instant, Limit)> {
+    pub(super) fn deadline(&self) -> Option<(Instant, AttemptLimit)> {
         self.next_limit().filter(|_| self.is_active())
     }
 
-    fn next_limit(&self) -> Option<(Instant, Limit)> {
+    fn next_limit(&self) -> Option<(Instant, AttemptLimit)> {
         let Slot { terms, since, reported_at, .. } = self;
-        let total = terms.time_limit.map(|limit| (after(*since, limit), Limit::Total(limit)));
-        let beat =
-            terms.heartbeat.map(|limit| (after(*reported_at, limit), Limit::Heartbeat(limit)));
+        let total =
+            terms.time_limit.map(|limit| (after(*since, limit), AttemptLimit::Total(limit)));
+        let beat = terms
+            .heartbeat
+            .map(|limit| (after(*reported_at, limit), AttemptLimit::Heartbeat(limit)));
         total.into_iter().chain(beat).min()
     }
 

@@ -22,7 +22,7 @@ const READ_BYTES: usize = 16 << 10;
 
 /// The outcome of [`ChildSocket::transfer`].
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Transfer {
+pub(super) enum SocketEvent {
     /// The input has grown.
     Read,
     /// The child has closed its end.
@@ -66,7 +66,7 @@ impl ChildSocket {
     }
 
     /// Writes the output, until there is new input. This method is cancel safe.
-    pub(super) async fn transfer(&mut self) -> io::Result<Transfer> {
+    pub(super) async fn transfer(&mut self) -> io::Result<SocketEvent> {
         let ChildSocket { registered, deferred, is_closed, input, output } = self;
         if let Some((stream, until)) = deferred {
             if !output.is_empty() {
@@ -90,7 +90,7 @@ impl ChildSocket {
                 }
                 read = reader.read_buf(input), if !*is_closed => {
                     *is_closed = !matches!(read, Ok(1..));
-                    return Ok(if *is_closed { Transfer::Closed } else { Transfer::Read });
+                    return Ok(if *is_closed { SocketEvent::Closed } else { SocketEvent::Read });
                 }
                 else => std::future::pending().await,
             }
@@ -137,8 +137,8 @@ mod tests {
         assert_eq!(child.read(&mut [0]).unwrap(), 1);
         child.write_all(b"b").unwrap();
         drop(child);
-        assert_eq!(socket.transfer().await.unwrap(), Transfer::Read);
+        assert_eq!(socket.transfer().await.unwrap(), SocketEvent::Read);
         assert!(socket.input == "ab" && started.elapsed() >= READ_DELAY);
-        assert_eq!(socket.transfer().await.unwrap(), Transfer::Closed);
+        assert_eq!(socket.transfer().await.unwrap(), SocketEvent::Closed);
     }
 }

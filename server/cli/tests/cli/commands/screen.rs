@@ -11,7 +11,7 @@ use super::znodes::stdout_of;
 use super::{pinfold, run, server};
 
 /// Text with a C0 control, a carriage return, a C1 control and a bidirectional override.
-const MARKED: &str = "a\u{1b}[2J\r\u{9b}\u{202e}z";
+const WITH_CONTROLS: &str = "a\u{1b}[2J\r\u{9b}\u{202e}z";
 
 /// A command whose standard error is a pseudo-terminal.
 struct Screen {
@@ -70,13 +70,13 @@ fn terminal_gets_escaped_text_and_a_pipe_gets_the_data() {
     let command = |args: &[&str]| pinfold(&server, args);
     let failed = "t-0000000000";
     let done = "t-0000000001";
-    stdout_of(&server, &["queue", "submit", "/q", MARKED, "--max-attempts", "1"]);
+    stdout_of(&server, &["queue", "submit", "/q", WITH_CONTROLS, "--max-attempts", "1"]);
     let fails = ["queue", "work", "/q", "--tasks", "1", "--", "sh", "-c", "cat >&2; exit 1"];
     show(command(&fails), "\\u{202e}z");
-    stdout_of(&server, &["queue", "submit", "/q", MARKED]);
+    stdout_of(&server, &["queue", "submit", "/q", WITH_CONTROLS]);
     stdout_of(&server, &["queue", "work", "/q", "--tasks", "1", "--", "cat"]);
     stdout_of(&server, &["queue", "schedule", "add", "/q", "a\u{202e}z", "", "--cron", "@yearly"]);
-    stdout_of(&server, &["create", "/a\u{202e}z", MARKED]);
+    stdout_of(&server, &["create", "/a\u{202e}z", WITH_CONTROLS]);
     for args in [
         &["queue", "dead", "/q"][..],
         &["queue", "status", "/q", failed],
@@ -94,10 +94,10 @@ fn terminal_gets_escaped_text_and_a_pipe_gets_the_data() {
         [(&["queue", "dead", "/q", "--json"][..], "payload"), (&["export", "/a\u{202e}z"], "data")]
     {
         let object: Value = serde_json::from_str(&show(command(args), "}\r\n")).unwrap();
-        assert_eq!(object[field], MARKED);
+        assert_eq!(object[field], WITH_CONTROLS);
     }
-    assert_eq!(stdout_of(&server, &["queue", "show", "/q", done]), MARKED);
-    assert_eq!(stdout_of(&server, &["get", "/a\u{202e}z"]), MARKED);
+    assert_eq!(stdout_of(&server, &["queue", "show", "/q", done]), WITH_CONTROLS);
+    assert_eq!(stdout_of(&server, &["get", "/a\u{202e}z"]), WITH_CONTROLS);
 }
 
 #[test]
