@@ -317,7 +317,8 @@ async fn submit(arguments: &Submit) -> Result<u8, Failure> {
         };
         let task = queue.find_or_submit(vec![(payload, options)]).await?.remove(0);
         if arguments.wait {
-            return print_result(&queue.result_with_cause(&task.id).await?, arguments.json);
+            let (result, cause) = queue.result_with_cause(&task.id).await?;
+            return print_result(&result, cause, arguments.json);
         }
         print(&submitted_line(&task, arguments.key.is_some(), arguments.json))?;
         Ok(0)
@@ -445,7 +446,8 @@ fn parse_task_id(task: &str) -> Result<TaskId, Failure> {
 async fn show(arguments: &TaskArgs) -> Result<u8, Failure> {
     let task = parse_task_id(&arguments.task)?;
     with_queue(&arguments.session, &arguments.root, async |queue| {
-        print_result(&queue.result_with_cause(&task).await?, arguments.json)
+        let (result, cause) = queue.result_with_cause(&task).await?;
+        print_result(&result, cause, arguments.json)
     })
     .await
 }
@@ -515,7 +517,7 @@ fn status_line(found: &TaskStatus, json: bool) -> String {
 
 /// Prints the result of a job. Returns exit status 0 if the job succeeded and 1 if it became a
 /// dead letter.
-fn print_result((result, cause): &(TaskResult, Option<Cause>), json: bool) -> Result<u8, Failure> {
+fn print_result(result: &TaskResult, cause: Option<Cause>, json: bool) -> Result<u8, Failure> {
     let status = u8::from(result.result.is_err());
     if json {
         let text = |bytes: &Bytes| match std::str::from_utf8(bytes) {

@@ -47,7 +47,8 @@ pub(super) struct Outboxes {
     max_receipts: u64,
     /// The children that have loaded the application, in the order in which they are asked.
     children: VecDeque<ChildId>,
-    incoming: (mpsc::UnboundedSender<PendingQuery>, mpsc::UnboundedReceiver<PendingQuery>),
+    sender: mpsc::UnboundedSender<PendingQuery>,
+    incoming: mpsc::UnboundedReceiver<PendingQuery>,
     pending: BTreeMap<u64, PendingQuery>,
     next_id: u64,
     tasks: JoinSet<Infallible>,
@@ -55,12 +56,14 @@ pub(super) struct Outboxes {
 
 impl Outboxes {
     pub(super) fn new() -> Outboxes {
+        let (sender, incoming) = mpsc::unbounded_channel();
         Outboxes {
             root: String::new(),
             tables: Vec::new(),
             max_receipts: 0,
             children: VecDeque::new(),
-            incoming: mpsc::unbounded_channel(),
+            sender,
+            incoming,
             pending: BTreeMap::new(),
             next_id: 0,
             tasks: JoinSet::new(),
@@ -150,7 +153,7 @@ impl Outboxes {
             }
             let due_at = self.pending.values().map(|query| query.due_at).min();
             tokio::select! {
-                Some(query) = self.incoming.1.recv() => {
+                Some(query) = self.incoming.recv() => {
                     self.next_id += 1;
                     self.pending.insert(self.next_id, query);
                 }
@@ -160,7 +163,7 @@ impl Outboxes {
     }
 
     fn database(&self, outbox: usize) -> Database {
-        let sender = self.incoming.0.clone();
+        let sender = self.sender.clone();
         timed_database(move |request, limit_ms| {
             let (answer, answered) = oneshot::channel();
             let due_at = Instant::now();

@@ -47,7 +47,7 @@ pub(super) async fn record(
             if ended == HandlerOutcome::GivenBack {
                 tokio::time::sleep(GIVE_BACK_DELAY).await;
             }
-            let (outcome, reason, trace) = describe(host, task, &ended);
+            let OutcomeReport { outcome, reason, trace } = describe(host, task, &ended);
             let has_result = matches!(ended, HandlerOutcome::Done(_));
             match host.finish(task, ended).await {
                 // The worker has failed the attempt, because the result is too large.
@@ -75,6 +75,7 @@ pub(super) async fn record(
             (outcome, reason, stack, Ok(()))
         }
     };
+
     let is_final = is_unseen && recorded.is_ok() && matches!(outcome, "failed" | "timed-out");
     match recorded {
         Err(error) if outcome == "done" || error.kind() != ErrorKind::ClaimLost => {
@@ -83,6 +84,7 @@ pub(super) async fn record(
         // If the master has revoked a task that failed anyway, the failure is the better report.
         _ => log.report(task, outcome, &reason, &trace),
     }
+
     let Assignment { task: id, name, attempt, .. } = task;
     is_final.then(|| FinalFailure {
         id: id.to_string(),
@@ -92,16 +94,19 @@ pub(super) async fn record(
     })
 }
 
-/// Returns the name, the reason and the stack trace under which a handler's outcome is reported.
-fn describe(
-    host: &HostHandle,
-    task: &Assignment,
-    outcome: &HandlerOutcome,
-) -> (&'static str, String, String) {
+/// The name, the reason and the stack trace under which a handler's outcome is reported.
+struct OutcomeReport {
+    outcome: &'static str,
+    reason: String,
+    trace: String,
+}
+
+fn describe(host: &HostHandle, task: &Assignment, outcome: &HandlerOutcome) -> OutcomeReport {
     let (name, reason, trace) = match outcome {
         HandlerOutcome::Done(_) => ("done", "", ""),
         HandlerOutcome::Forwarded(other) => {
-            return ("done", format!("returned the output of {other}"), String::new());
+            let reason = format!("returned the output of {other}");
+            return OutcomeReport { outcome: "done", reason, trace: String::new() };
         }
         // Only `Retry` sets a delay. On the last attempt, it fails the job like any exception.
         HandlerOutcome::Failed { failure, delay: Some(_), .. }
@@ -113,7 +118,7 @@ fn describe(
         HandlerOutcome::Declined { reason, .. } => ("declined", &**reason, ""),
         HandlerOutcome::GivenBack => ("returned", "the handler gave the task back", ""),
     };
-    (name, reason.to_owned(), trace.to_owned())
+    OutcomeReport { outcome: name, reason: reason.to_owned(), trace: trace.to_owned() }
 }
 
 fn describe_loss(outcome: &str, error: &Error) -> String {

@@ -30,8 +30,21 @@ pub(super) fn watch(program: PathBuf) -> LocalBoxStream<'static, PathBuf> {
     unfold((program, running), next).boxed_local()
 }
 
+#[derive(Clone, Copy, PartialEq)]
+struct FileVersion {
+    inode: u64,
+    size: u64,
+    mtime: i64,
+    mtime_nsec: i64,
+}
+
 /// Returns a value that differs for each build, or `None` if the file is missing.
-fn version(file: &Path) -> Option<(u64, u64, i64, i64)> {
+fn version(file: &Path) -> Option<FileVersion> {
     let status = file.metadata().ok()?;
-    Some((status.ino(), status.size(), status.mtime(), status.mtime_nsec()))
+    Some(FileVersion {
+        inode: status.ino(),
+        size: status.size(),
+        mtime: status.mtime(),
+        mtime_nsec: status.mtime_nsec(),
+    })
 }

@@ -53,6 +53,12 @@ struct Supervised {
     ids: Option<ProcessIds>,
 }
 
+/// The result of recording the start of a run.
+struct StartOutcome {
+    run: u64,
+    may_run: bool,
+}
+
 /// One pool of children, from their start until they have all exited.
 pub(super) struct Supervisor<'a> {
     arguments: &'a WorkArgs,
@@ -60,7 +66,8 @@ pub(super) struct Supervisor<'a> {
     npm: Option<NpmShell>,
     pool: Pool,
     children: HashMap<ChildId, Supervised>,
-    events: (ProcessEvents, Receiver<(ChildId, ProcessEvent)>),
+    event_sender: ProcessEvents,
+    events: Receiver<(ChildId, ProcessEvent)>,
     /// The definition that the children reported, until the supervisor connects.
     app: Option<Box<AppDefinition>>,
     connecting: Option<LocalBoxFuture<'a, Result<QueueConnection, Failure>>>,
@@ -73,8 +80,8 @@ pub(super) struct Supervisor<'a> {
     /// The part of it that tasks with a child to themselves may use.
     exclusive_capacity: Option<u32>,
     queue_room: u32,
-    /// The starts that are being recorded. Each yields its run, and whether it succeeded.
-    starts: FuturesUnordered<LocalBoxFuture<'static, (u64, bool)>>,
+    /// The starts that are being recorded.
+    starts: FuturesUnordered<LocalBoxFuture<'static, StartOutcome>>,
     /// The outcomes and progress reports that are being recorded.
     writes: FuturesUnordered<LocalBoxFuture<'static, Option<FinalFailure>>>,
     /// The final failures that no child has seen yet.
@@ -98,13 +105,15 @@ impl<'a> Supervisor<'a> {
         let now = Instant::now();
         let settings = arguments.pool_settings();
         process::reserve_descriptors(settings.processes);
+        let (event_sender, events) = channel(MAX_QUEUED_EVENTS);
         Supervisor {
             arguments,
             spec,
             npm,
             pool: Pool::new(settings, respawn, now),
             children: HashMap::new(),
-            events: channel(MAX_QUEUED_EVENTS),
+            event_sender,
+            events,
             app: None,
             connecting: None,
             connection: None,
@@ -156,7 +165,8 @@ impl<'a> Supervisor<'a> {
                 }
                 Some(first) = self.starts.next() => {
                     let now = Instant::now();
-                    for (run, may_run) in once(first).chain(ready_items(&mut self.starts)) {
+                    let outcomes = once(first).chain(ready_items(&mut self.starts));
+                    for StartOutcome { run, may_run } in outcomes {
                         self.pool.on_start_recorded(run, may_run, now);
                     }
                 }
@@ -174,7 +184,7 @@ impl<'a> Supervisor<'a> {
                 (child, query) = self.outboxes.next_query() => {
                     self.children.get(&child).inspect(|child| child.handle.send(&query));
                 }
-                1.. = self.events.1.recv_many(&mut events, EVENTS_PER_PLAN) => {
+                1.. = self.events.recv_many(&mut events, EVENTS_PER_PLAN) => {
                     self.on_process_events(&mut events);
                 }
             }
@@ -266,7 +276,7 @@ impl<'a> Supervisor<'a> {
                 None => connection.host.free_slot(&task),
             },
             Some(WorkerEvent::Revoked { task, token, cause, reason }) => {
-                if !self.pool.on_revoked((&task, token), (cause, reason), retry_at(), now) {
+                if !self.pool.on_revoked(&task, token, cause, reason, retry_at(), now) {
                     connection.host.free_slot(&(task, token));
                 }
             }
@@ -336,7 +346,7 @@ impl<'a> Supervisor<'a> {
                     queues_starts: app.queues_starts,
                     withholds_partial_results: app.withholds_partial_results,
                 };
-                self.pool.on_ready(child, (&app.root, tasks.collect()), features, now);
+                self.pool.on_ready(child, &app.root, tasks.collect(), features, now);
                 self.outboxes.on_ready(child, &app, &self.monitor);
                 return self.app = Some(app);
             }
@@ -478,7 +488,7 @@ impl<'a> Supervisor<'a> {
         let handle = |child| self.children.get(&child).map(|child| &child.handle);
         match command {
             PoolCommand::Spawn(child) => {
-                let handle = ProcessHandle::spawn(child, self.spec, self.events.0.clone());
+                let handle = ProcessHandle::spawn(child, self.spec, self.event_sender.clone());
                 self.children.insert(child, Supervised { handle, ids: None });
             }
             PoolCommand::Start(child, run, delivery) => self.start(child, &run, delivery),
@@ -537,7 +547,9 @@ impl<'a> Supervisor<'a> {
     fn record_start(&mut self, Run { id, task }: Run) {
         let Some(connection) = &self.connection else { return };
         let started = connection.host.begin(&*task);
-        self.starts.push(Box::pin(async move { (id, started.await.is_ok()) }));
+        self.starts.push(Box::pin(async move {
+            StartOutcome { run: id, may_run: started.await.is_ok() }
+        }));
     }
 
     fn start(&mut self, child: ChildId, Run { id, task }: &Run, delivery: Delivery) {

@@ -43,7 +43,8 @@ pub(super) fn queues(console: &Console, query: &Query, ids: &[Id]) -> Result<Val
         let summary = queue.summary()?;
         let totals = queue.totals()?;
         let chart = console.throughput.chart(root, &totals, combined.cleared());
-        let (done, dead) = chart.sums();
+        let done = chart.total_done();
+        let dead = chart.total_dead();
         queues.push(json!({ "summary": summary, "recently_done": done, "recently_dead": dead }));
         combined.add(&chart);
         Ok(())

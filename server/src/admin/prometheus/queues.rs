@@ -66,6 +66,13 @@ pub(super) struct QueueMetrics {
     baselines: Mutex<HashMap<String, QueueTotals>>,
 }
 
+struct ExportedQueues {
+    /// The roots, in sorted order.
+    roots: Vec<String>,
+    /// Whether there are other queues.
+    is_truncated: bool,
+}
+
 /// The work of one background round for a queue.
 struct QueueRound {
     root: String,
@@ -91,7 +98,7 @@ impl QueueMetrics {
     pub(super) fn export(&self) -> Exposition {
         let mut exposition = Exposition::default();
         let mut budget = READS_PER_SCRAPE;
-        let (roots, is_truncated) = self.roots();
+        let ExportedQueues { roots, is_truncated } = self.exported_queues();
         for root in roots {
             // The queue may have been deleted since it was found.
             let _ =
@@ -194,7 +201,7 @@ impl QueueMetrics {
 
     /// Starts a round for each exported queue, and forgets the other queues.
     fn start_rounds(&self) -> Vec<QueueRound> {
-        let (roots, _) = self.roots();
+        let roots = self.exported_queues().roots;
         let is_exported = |root: &String| roots.binary_search(root).is_ok();
         lock(&self.backlogs).retain(|root, _| is_exported(root));
         lock(&self.surveys).retain(|root, _| is_exported(root));
@@ -237,9 +244,8 @@ impl QueueMetrics {
         }
     }
 
-    /// Returns the roots of the exported queues in sorted order, and whether there are others. A
-    /// server that is not serving has none, because its tree may be far behind.
-    fn roots(&self) -> (Vec<String>, bool) {
+    /// A server that is not serving exports no queues, because its tree may be far behind.
+    fn exported_queues(&self) -> ExportedQueues {
         let mut roots = Vec::new();
         let mut is_truncated = false;
         if is_serving(self.shared.mode()) {
@@ -255,7 +261,7 @@ impl QueueMetrics {
             });
             is_truncated |= next.is_some();
         }
-        (roots, is_truncated)
+        ExportedQueues { roots, is_truncated }
     }
 
     /// Opens a queue regardless of its ACLs. As for quotas, the access to names is what counts.

@@ -295,7 +295,7 @@ impl JobReader {
         }
         Ok(JobCounts {
             workers,
-            ..JobCounts::of(jobs.into_values().map(|(_, place)| place), is_paused)
+            ..JobCounts::of(jobs.into_values().map(|(_, state)| state), is_paused)
         })
     }
 

@@ -43,7 +43,7 @@ impl Inspector<'_> {
             dead: child_count(self.tree.get(&self.layout.dead())?.as_ref()),
             workers: workers.len(),
             slots: heads.map(|head| u64::from(head.capacity)).sum(),
-            has_master: self.masters()?.0 > 0,
+            has_master: self.masters()?.candidates > 0,
             is_paused: self.has_marker(&self.layout.paused()),
             ..QueueLoad::default()
         };

@@ -26,7 +26,8 @@ pub(super) struct JobRecord {
 }
 
 impl JobRecord {
-    fn of((name, znode): ListedChild, place: TaskState, worker: &str) -> Option<JobRecord> {
+    fn of(child: ListedChild, place: TaskState, worker: &str) -> Option<JobRecord> {
+        let (name, znode) = child;
         Some(JobRecord {
             id: TaskId::parse(&name)?,
             place,

@@ -51,7 +51,7 @@ impl Inspector<'_> {
         });
         let workforce = Workforce {
             is_paused: self.has_marker(&self.layout.paused()),
-            has_master: self.masters()?.0 > 0,
+            has_master: self.masters()?.candidates > 0,
             registered: registrations.len(),
             workers: workers.collect(),
         };

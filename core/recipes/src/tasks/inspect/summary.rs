@@ -79,6 +79,12 @@ fn created_since(now: &Stat, earlier: &Stat) -> u32 {
     u32::try_from(doubled(now).wrapping_sub(doubled(earlier)) / 2).unwrap_or(0)
 }
 
+pub(super) struct MasterElection {
+    pub(super) candidates: usize,
+    /// The ID of the leader.
+    leader: Option<String>,
+}
+
 impl Inspector<'_> {
     /// Counts the tasks and workers without reading any task.
     ///
@@ -88,7 +94,7 @@ impl Inspector<'_> {
         let layout = &self.layout;
         let count = |path: String| Ok::<_, Error>(child_count(self.tree.get(&path)?.as_ref()));
         let assignments = self.all_children(&layout.assign())?;
-        let (masters, leader) = self.masters()?;
+        let MasterElection { candidates: masters, leader } = self.masters()?;
         Ok(QueueSummary {
             path: layout.root().to_owned(),
             is_paused: self.has_marker(&layout.paused()),
@@ -121,15 +127,17 @@ impl Inspector<'_> {
         })
     }
 
-    /// Returns the number of master candidates and the ID of the leader.
-    pub(super) fn masters(&self) -> Result<(usize, Option<String>), Error> {
+    pub(super) fn masters(&self) -> Result<MasterElection, Error> {
         let (names, znodes): (Vec<_>, Vec<_>) =
             self.all_children(&self.layout.master())?.into_iter().unzip();
         let ranked = ELECTION.ranked(&names);
         let first =
             ranked.first().and_then(|first| names.iter().position(|name| name == first.name));
         let leader = first.and_then(|index| znodes[index].as_ref());
-        Ok((ranked.len(), leader.map(|znode| label(&String::from_utf8_lossy(&znode.data)))))
+        Ok(MasterElection {
+            candidates: ranked.len(),
+            leader: leader.map(|znode| label(&String::from_utf8_lossy(&znode.data))),
+        })
     }
 }
 

@@ -59,7 +59,12 @@ pub(crate) async fn run(Counts { root, names, json, session }: &Counts) -> Resul
             }
         }
         drop(progress);
-        print(&if *json { rows.iter().map(json_line).collect() } else { table(&rows) })?;
+        let output = if *json {
+            rows.iter().map(|(name, row)| json_line(name, row)).collect()
+        } else {
+            table(&rows)
+        };
+        print(&output)?;
         Ok(0)
     })
     .await
@@ -71,7 +76,7 @@ impl Row {
     }
 }
 
-fn json_line((name, row): (&String, &Row)) -> String {
+fn json_line(name: &str, row: &Row) -> String {
     let limit = Some(row.control.limit()).filter(|limit| !limit.is_empty());
     let mut line = json!({ "name": name, "paused": row.control.is_paused(), "limit": limit });
     for (state, field) in JobState::all() {

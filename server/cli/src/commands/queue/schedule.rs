@@ -155,7 +155,8 @@ async fn execute(command: &ScheduleCommand, schedules: &Schedules) -> Result<u8,
         ScheduleCommand::Add(add) => schedules.add_definition(&add.definition()).await?,
         ScheduleCommand::Ls(args) => {
             let all = schedules.list_with_overlap().await?;
-            let lines: String = all.iter().map(|entry| line(entry, args.json)).collect();
+            let lines: String =
+                all.iter().map(|(status, overlap)| line(status, *overlap, args.json)).collect();
             print(&lines)?;
         }
         ScheduleCommand::Rm(args) => {
@@ -208,9 +209,9 @@ impl Add {
     }
 }
 
-fn line((status, overlap): &(ScheduleStatus, Overlap), json: bool) -> String {
+fn line(status: &ScheduleStatus, overlap: Overlap, json: bool) -> String {
     let ScheduleStatus { name, schedule, is_paused, last_ms, next_ms } = status;
-    let skips_overlap = *overlap == Overlap::Skip;
+    let skips_overlap = overlap == Overlap::Skip;
     if json {
         let (cron, zone, every_ms) = match &schedule.timing {
             Timing::Cron { cron, zone } => (Some(cron), Some(zone), None),
@@ -229,6 +230,7 @@ fn line((status, overlap): &(ScheduleStatus, Overlap), json: bool) -> String {
         });
         return format!("{line}\n");
     }
+
     let timing = match &schedule.timing {
         Timing::Cron { cron, zone } => format!("{cron} {zone}"),
         Timing::Every { every_ms } => format!("every {every_ms} ms"),

@@ -6,24 +6,27 @@ use pinfold_state::{Node, Owner, StateMachine};
 use crate::output::escape::line;
 
 /// A kind of znode, and what it means for a ZooKeeper server that loads one.
-type Requirement = (fn(&Node) -> bool, &'static str);
+struct Requirement {
+    applies: fn(&Node) -> bool,
+    effect: &'static str,
+}
 
 const REQUIREMENTS: [Requirement; 3] = [
-    (
-        |node| matches!(node.owner(), Owner::Ttl(_)),
-        "ZooKeeper deletes TTL znodes at startup unless every server has \
-         extendedTypesEnabled=true in its zoo.cfg",
-    ),
-    (
-        |node| node.data_length() > DEFAULT_MAX_FRAME,
-        "ZooKeeper may fail to load data of more than 1 MiB unless every server has a larger \
-         -Djute.maxbuffer",
-    ),
-    (
-        |node| node.creations < 0,
-        "ZooKeeper cannot continue a sequence counter that has passed 2^31, and would issue \
-         negative numbers; submit no tasks to such a queue there, and move it to a new root",
-    ),
+    Requirement {
+        applies: |node| matches!(node.owner(), Owner::Ttl(_)),
+        effect: "ZooKeeper deletes TTL znodes at startup unless every server has \
+                 extendedTypesEnabled=true in its zoo.cfg",
+    },
+    Requirement {
+        applies: |node| node.data_length() > DEFAULT_MAX_FRAME,
+        effect: "ZooKeeper may fail to load data of more than 1 MiB unless every server has a larger \
+                 -Djute.maxbuffer",
+    },
+    Requirement {
+        applies: |node| node.creations < 0,
+        effect: "ZooKeeper cannot continue a sequence counter that has passed 2^31, and would issue \
+                 negative numbers; submit no tasks to such a queue there, and move it to a new root",
+    },
 ];
 
 /// Returns a warning for each requirement that `state` puts on a ZooKeeper server.
@@ -33,17 +36,21 @@ pub(super) fn warnings(state: &StateMachine) -> Vec<String> {
     while let Some(path) = paths.pop() {
         let Some(node) = state.node_at(path) else { continue };
         paths.extend(node.children().map(|child| child.as_str()));
-        for ((applies, _), (count, example)) in REQUIREMENTS.iter().zip(&mut found) {
+        for (Requirement { applies, .. }, (count, example)) in REQUIREMENTS.iter().zip(&mut found) {
             if applies(node) {
-                *count = *count + 1;
+                *count += 1;
                 *example = path;
             }
         }
     }
-    let describe = |((_, effect), (count, example)): (&Requirement, (u64, &str))| match count {
-        0 => None,
-        1 => Some(format!("{}: {effect}", line(example))),
-        _ => Some(format!("{} and {} more: {effect}", line(example), count - 1)),
-    };
-    REQUIREMENTS.iter().zip(found).filter_map(describe).collect()
+
+    let mut warnings = Vec::new();
+    for (Requirement { effect, .. }, (count, example)) in REQUIREMENTS.iter().zip(found) {
+        match count {
+            0 => {}
+            1 => warnings.push(format!("{}: {effect}", line(example))),
+            _ => warnings.push(format!("{} and {} more: {effect}", line(example), count - 1)),
+        }
+    }
+    warnings
 }

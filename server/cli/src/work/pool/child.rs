@@ -82,30 +82,39 @@ pub(super) enum Verdict {
     Doubtful(String),
 }
 
+/// What a [`Verdict`] on a child means for one of its tasks.
+pub(super) struct Consequence {
+    pub(super) ending: Ending,
+    /// Whether the task must run alone from now on.
+    pub(super) is_suspect: bool,
+}
+
 impl Verdict {
-    /// Returns the ending of a running task, and whether the task becomes a suspect. `is_alone`
-    /// means that only one of the child's tasks is accountable.
-    pub(super) fn apply(&self, slot: &Slot, is_alone: bool) -> (Ending, bool) {
+    /// Returns the consequence for a running task. `is_alone` means that only one of the child's
+    /// tasks is accountable.
+    pub(super) fn apply(&self, slot: &Slot, is_alone: bool) -> Consequence {
+        let cleared = |ending| Consequence { ending, is_suspect: false };
+        let suspected = |ending| Consequence { ending, is_suspect: true };
         match self {
-            Verdict::Stopping => (Ending::Interrupted("the worker is stopping".to_owned()), false),
+            Verdict::Stopping => cleared(Ending::Interrupted("the worker is stopping".to_owned())),
             Verdict::Innocent(reason) if slot.shares_only_attempt() => {
-                (Ending::failed(reason), false)
+                cleared(Ending::failed(reason))
             }
-            Verdict::Innocent(reason) => (Ending::Interrupted(reason.clone()), false),
+            Verdict::Innocent(reason) => cleared(Ending::Interrupted(reason.clone())),
             Verdict::Guilty(reason) | Verdict::Suspect(reason) | Verdict::Doubtful(reason)
                 if !slot.is_accountable() =>
             {
-                (Ending::Interrupted(reason.clone()), false)
+                cleared(Ending::Interrupted(reason.clone()))
             }
-            Verdict::Guilty(reason) if is_alone => (Ending::failed(reason), true),
+            Verdict::Guilty(reason) if is_alone => suspected(Ending::failed(reason)),
             Verdict::Guilty(reason) | Verdict::Suspect(reason) if slot.shares_only_attempt() => {
-                (Ending::failed(reason), true)
+                suspected(Ending::failed(reason))
             }
             Verdict::Doubtful(reason) if slot.terms.is_suspect || slot.terms.runs_once => {
-                (Ending::failed(reason), true)
+                suspected(Ending::failed(reason))
             }
             Verdict::Guilty(reason) | Verdict::Suspect(reason) | Verdict::Doubtful(reason) => {
-                (Ending::Interrupted(format!("{reason}; the task runs alone next")), true)
+                suspected(Ending::Interrupted(format!("{reason}; the task runs alone next")))
             }
         }
     }

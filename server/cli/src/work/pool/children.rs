@@ -25,7 +25,8 @@ impl Pool {
     pub(in crate::work) fn on_ready(
         &mut self,
         id: ChildId,
-        (root, tasks): (&str, Vec<(String, bool)>),
+        root: &str,
+        tasks: Vec<(String, bool)>,
         features: ChildFeatures,
         now: Instant,
     ) {

@@ -13,8 +13,15 @@ const MEMORY: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(in crate::work) struct Respawn {
     is_first_start: bool,
-    /// The last failure's reason, its delay and the end of that delay.
-    last: Option<(String, Duration, Instant)>,
+    last: Option<LastFailure>,
+}
+
+#[derive(Debug)]
+struct LastFailure {
+    reason: String,
+    delay: Duration,
+    /// The end of the delay.
+    until: Instant,
 }
 
 impl Respawn {
@@ -33,19 +40,19 @@ impl Respawn {
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
-        self.last.as_ref().is_none_or(|(_, _, until)| *until <= now)
+        self.last.as_ref().is_none_or(|last| last.until <= now)
     }
 
     /// Delays the next start. Returns `true` if the reason is new and should be logged.
     pub(super) fn on_failure(&mut self, reason: &str, now: Instant) -> bool {
-        let last = self.last.take().filter(|(_, _, until)| now < *until + MEMORY);
+        let last = self.last.take().filter(|last| now < last.until + MEMORY);
         let delay = match &last {
             // Children that were started together count as one failure.
-            Some((_, delay, until)) if now < *until => *delay,
-            Some((_, delay, _)) => (*delay * 2).min(MAX_DELAY),
+            Some(last) if now < last.until => last.delay,
+            Some(last) => (last.delay * 2).min(MAX_DELAY),
             None => FIRST_DELAY,
         };
-        self.last = Some((reason.to_owned(), delay, now + delay));
-        last.is_none_or(|(known, ..)| known != reason)
+        self.last = Some(LastFailure { reason: reason.to_owned(), delay, until: now + delay });
+        last.is_none_or(|last| last.reason != reason)
     }
 }

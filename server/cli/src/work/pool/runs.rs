@@ -14,7 +14,7 @@ use std::time::Duration;
 use pinfold_recipes::{Assignment, Cause, HandlerOutcome, TaskId};
 use tokio::time::Instant;
 
-use super::child::{ChildPhase, Slot, SlotStage, Stop, Verdict};
+use super::child::{ChildPhase, Consequence, Slot, SlotStage, Stop, Verdict};
 use super::sizing::SHORT_RUN;
 use super::{ChildId, Ending, Pool, PoolCommand, after};
 
@@ -111,8 +111,10 @@ impl Pool {
     /// `retry_at` is the earliest time at which a lost task can start on another worker.
     pub(in crate::work) fn on_revoked(
         &mut self,
-        (task, token): (&TaskId, i64),
-        (cause, reason): (Cause, String),
+        task: &TaskId,
+        token: i64,
+        cause: Cause,
+        reason: String,
         retry_at: Instant,
         now: Instant,
     ) -> bool {
@@ -187,7 +189,8 @@ impl Pool {
         child.is_retiring = true;
         let mut stops = Vec::new();
         for slot in &child.slots {
-            let (ending, is_suspect) = verdict.apply(slot, child.accountable_tasks() == 1);
+            let Consequence { ending, is_suspect } =
+                verdict.apply(slot, child.accountable_tasks() == 1);
             if is_suspect && slot.is_active() {
                 self.commands.push(PoolCommand::Suspect(Rc::clone(&slot.run.task)));
             }
@@ -247,7 +250,7 @@ impl Pool {
     pub(super) fn end_runs(&mut self, slots: VecDeque<Slot>, verdict: &Verdict, now: Instant) {
         let is_alone = slots.iter().filter(|slot| slot.is_accountable()).count() == 1;
         for slot in slots {
-            let (ending, is_suspect) = verdict.apply(&slot, is_alone);
+            let Consequence { ending, is_suspect } = verdict.apply(&slot, is_alone);
             if is_suspect {
                 self.commands.push(PoolCommand::Suspect(Rc::clone(&slot.run.task)));
             }

@@ -117,7 +117,7 @@ impl Scene {
 
     fn ready(&mut self, child: ChildId) -> Vec<String> {
         let tasks = vec![("async".to_owned(), true), ("sync".to_owned(), false)];
-        self.pool.on_ready(child, ("/app", tasks), FEATURES, self.now);
+        self.pool.on_ready(child, "/app", tasks, FEATURES, self.now);
         self.plan()
     }
 
@@ -154,7 +154,7 @@ impl Scene {
     /// Revokes a task that can start on another worker half a second later.
     fn revoke(&mut self, task: u32, cause: Cause) -> Vec<String> {
         let retry_at = self.now + SECOND / 2;
-        self.pool.on_revoked((&task_id(task), 1), (cause, String::new()), retry_at, self.now);
+        self.pool.on_revoked(&task_id(task), 1, cause, String::new(), retry_at, self.now);
         self.plan()
     }
 
@@ -244,7 +244,7 @@ fn changed_tasks_end_the_pool_after_its_running_tasks() {
     scene.crash(2);
     scene.wait(FIRST_DELAY);
     let child = scene.last_child;
-    scene.pool.on_ready(child, ("/app", vec![("other".to_owned(), false)]), FEATURES, scene.now);
+    scene.pool.on_ready(child, "/app", vec![("other".to_owned(), false)], FEATURES, scene.now);
     assert_eq!(scene.plan(), ["Resign".to_owned(), format!("Close({child})")]);
     scene.crash(child);
     assert_eq!(scene.wait(3_600 * SECOND), NOTHING);

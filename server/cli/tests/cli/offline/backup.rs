@@ -318,7 +318,7 @@ fn released_backup_is_verified_and_continued() {
     for (path, bytes) in tree(&scratch.path("backup")) {
         let to = scratch.path("data").join(path.strip_prefix(scratch.path("backup")).unwrap());
         fs::create_dir_all(to.parent().unwrap()).unwrap();
-        for bytes in bytes {
+        if let Some(bytes) = bytes {
             fs::write(&to, bytes).unwrap();
         }
     }

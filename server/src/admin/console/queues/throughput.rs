@@ -67,12 +67,14 @@ impl Chart {
         Chart { bars: vec![None; BARS], ..*self }
     }
 
-    /// Returns the number of results and dead letters in the whole chart.
-    pub(super) fn sums(&self) -> (u64, u64) {
-        let add = |(done, dead): (u64, u64), bar: &Bar| {
-            (done + u64::from(bar.done), dead + u64::from(bar.dead))
-        };
-        self.bars.iter().flatten().fold((0, 0), add)
+    /// Returns the number of results in the whole chart.
+    pub(super) fn total_done(&self) -> u64 {
+        self.bars.iter().flatten().map(|bar| u64::from(bar.done)).sum()
+    }
+
+    /// Returns the number of dead letters in the whole chart.
+    pub(super) fn total_dead(&self) -> u64 {
+        self.bars.iter().flatten().map(|bar| u64::from(bar.dead)).sum()
     }
 
     /// Adds the chart of another queue, which must have the same periods.
@@ -116,10 +118,16 @@ struct QueueHistories {
     searched_zxid: Option<i64>,
 }
 
+/// The activity of a queue since the last recorded slot.
+struct Unrecorded {
+    activity: Bar,
+    /// Whether the activity continues the queue's history.
+    is_continued: bool,
+}
+
 impl QueueHistories {
-    /// Returns the activity of a queue since the last recorded slot, and whether it continues the
-    /// queue's history. Returns `None` for an old queue that has no history yet.
-    fn unrecorded(&self, root: &str, totals: &QueueTotals) -> Option<(Bar, bool)> {
+    /// Returns `None` for an old queue that has no history yet.
+    fn unrecorded(&self, root: &str, totals: &QueueTotals) -> Option<Unrecorded> {
         let known =
             self.by_root.get(root).and_then(|history| totals.finished_since(&history.totals));
         let is_new = match self.searched_zxid {
@@ -131,7 +139,8 @@ impl QueueHistories {
             None if is_new => totals.finished_since(&totals.at_creation())?,
             None => return None,
         };
-        Some((Bar { done, dead, waiting: totals.waiting, due: None }, known.is_some()))
+        let activity = Bar { done, dead, waiting: totals.waiting, due: None };
+        Some(Unrecorded { activity, is_continued: known.is_some() })
     }
 }
 
@@ -170,13 +179,18 @@ impl Throughput {
             readings.push((root.to_owned(), queue.totals()?));
             Ok(())
         });
+
+        // Counting can be slow, so it comes before locking the histories, which requests need.
         let mut due = lock(&self.due);
         due.advance(&CommonTree(tree), &readings);
+
         let mut histories = lock(&self.histories);
         let mut by_root = HashMap::with_capacity(readings.len());
         for (root, totals) in readings {
             let mut slots = VecDeque::new();
-            if let Some((activity, is_continued)) = histories.unrecorded(&root, &totals) {
+            if let Some(Unrecorded { activity, is_continued }) =
+                histories.unrecorded(&root, &totals)
+            {
                 let earlier = histories.by_root.remove(&root).filter(|_| is_continued);
                 slots = earlier.map(|history| history.slots).unwrap_or_default();
                 if slots.len() == MAX_SLOTS {
@@ -194,7 +208,7 @@ impl Throughput {
     /// proves that the caller may read the znodes that the history comes from.
     pub(super) fn chart(&self, root: &str, totals: &QueueTotals, mut chart: Chart) -> Chart {
         let histories = lock(&self.histories);
-        let Some((activity, is_continued)) = histories.unrecorded(root, totals) else {
+        let Some(Unrecorded { activity, is_continued }) = histories.unrecorded(root, totals) else {
             return chart;
         };
         if let Some(history) = histories.by_root.get(root).filter(|_| is_continued) {

@@ -45,12 +45,18 @@ pub struct RelatedTask {
     job_state: Option<JobState>,
 }
 
+struct DependentSearch {
+    found: Vec<RelatedTask>,
+    /// Whether the search has stopped early.
+    has_more: bool,
+}
+
 impl Inspector<'_> {
     pub(in crate::tasks::inspect) fn relations(&self, task: &FoundTask) -> Relations {
         let links = &task.head.options.links;
         let (done, pending) = (links.inputs().into_iter())
             .partition::<Vec<_>, _>(|input| self.has_marker(&self.layout.result(&input.expand())));
-        let (dependents, has_more_dependents) = self.dependents(&task.id);
+        let dependents = self.dependents(&task.id);
         Relations {
             input_count: done.len() + pending.len(),
             inputs_done: done.len(),
@@ -61,8 +67,8 @@ impl Inspector<'_> {
                 .map(|input| self.related(*input))
                 .collect(),
             forward: links.forward().map(|target| self.related(target)),
-            dependents,
-            has_more_dependents,
+            dependents: dependents.found,
+            has_more_dependents: dependents.has_more,
             on_failure: label(links.on_failure()),
             has_inputs: links.has_dependencies() || task.former_dependencies().next().is_some(),
         }
@@ -85,9 +91,8 @@ impl Inspector<'_> {
         }
     }
 
-    /// Searches for the tasks that name `task`, because no index lists them. Also returns whether
-    /// the search has stopped early.
-    fn dependents(&self, task: &TaskId) -> (Vec<RelatedTask>, bool) {
+    /// Searches for the tasks that name `task`, because no index lists them.
+    fn dependents(&self, task: &TaskId) -> DependentSearch {
         let layout = &self.layout;
         let workers = self.all_children(&layout.assign()).unwrap_or_default().into_iter();
         let parents = [(TaskState::Waiting, layout.tasks(), String::new())]
@@ -97,6 +102,7 @@ impl Inspector<'_> {
                     .map(|(worker, _)| (TaskState::Assigned, layout.assignments(&worker), worker)),
             )
             .chain([(TaskState::Dead, layout.dead(), String::new())]);
+
         let mut found = Vec::new();
         let mut has_more = false;
         let wanted = CompactId::of(task);
@@ -115,7 +121,7 @@ impl Inspector<'_> {
                     let other = FoundTask::new(id, state, worker.clone(), znode.data, znode.stat);
                     if wanted.is_some_and(|wanted| other.dependencies().contains(&wanted)) {
                         if found.len() == MAX_SHOWN {
-                            return (found, true);
+                            return DependentSearch { found, has_more: true };
                         }
                         found.push(self.describe_related(&other));
                     }
@@ -123,7 +129,7 @@ impl Inspector<'_> {
             }
             has_more |= examined >= MAX_EXAMINED;
         }
-        (found, has_more)
+        DependentSearch { found, has_more }
     }
 }
 

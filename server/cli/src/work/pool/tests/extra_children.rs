@@ -166,6 +166,6 @@ fn large_pool_loads_in_stages() {
     let now = Instant::now();
     let mut pool = Pool::new(settings(200, 1), Respawn::first_start(), now);
     assert_eq!((pool.plan(now).len(), pool.plan(now).len()), (MAX_LOADING, 0));
-    pool.on_ready(1, ("/app", vec![("sync".to_owned(), false)]), FEATURES, now);
+    pool.on_ready(1, "/app", vec![("sync".to_owned(), false)], FEATURES, now);
     assert_eq!(pool.plan(now).len(), 1);
 }

@@ -31,7 +31,7 @@ pub(super) struct Selection {
 /// The result of an action on one task. A retry yields the ID under which the task waits.
 type TaskOutcome = Result<Option<TaskId>, HttpError>;
 
-fn report_retry((task, outcome): (&TaskId, Result<RetryOutcome, Error>)) -> TaskOutcome {
+fn report_retry(task: &TaskId, outcome: Result<RetryOutcome, Error>) -> TaskOutcome {
     match outcome.map_err(|error| http_error(&error))? {
         RetryOutcome::Revived => Ok(Some(task.clone())),
         RetryOutcome::Refused(reason) => {
@@ -162,7 +162,8 @@ impl ActionRun<'_> {
         };
         let outcomes = match &self.request.action {
             QueueAction::Retry { .. } | QueueAction::RetryWorkflow { .. } => {
-                tasks.iter().zip(queue.retry_many(tasks).await).map(report_retry).collect()
+                let retries = tasks.iter().zip(queue.retry_many(tasks).await);
+                retries.map(|(task, outcome)| report_retry(task, outcome)).collect()
             }
             QueueAction::Cancel { .. } => {
                 let reason = self.cancellation_reason();
