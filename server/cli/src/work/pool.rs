@@ -146,7 +146,7 @@ pub(super) enum PoolCommand {
     FreeSlot(Rc<Assignment>),
     /// Returns a task to the queue whose start may be recorded, but whose handler never ran.
     Release(Rc<Assignment>),
-    /// Marks a task so that it runs alone from now on, on any worker.
+    /// Makes a task run alone from now on, on any worker.
     Suspect(Rc<Assignment>),
     /// Records the ending of a task that ran for the given time.
     Finish(Rc<Assignment>, Ending, Duration),
@@ -257,6 +257,7 @@ impl Pool {
 
     /// Returns the commands that follow from the events since the last call.
     pub(super) fn plan(&mut self, now: Instant) -> Vec<PoolCommand> {
+        // A closing child no longer counts as a member, so closing comes before replenishing.
         self.close_retired(now);
         if self.is_ending() {
             self.refuse_offers();
@@ -264,6 +265,7 @@ impl Pool {
             self.replenish(now);
             self.place_offers(now);
         }
+
         if !self.commands.is_empty() || !self.offers.is_empty() {
             self.wake_at = self.wake_at.min(now + BUSY_TICK);
         }
@@ -273,9 +275,13 @@ impl Pool {
     /// Applies all time limits.
     pub(super) fn tick(&mut self, now: Instant) {
         self.expire_offers(now);
+
+        // The regular tick is set first, because `expire_runs` brings it forward to the next time
+        // limit or kill.
         let is_idle = self.offers.is_empty() && self.children.values().all(PoolChild::is_available);
         let is_complete = self.children.len() >= self.settings.processes;
         self.wake_at = now + if is_idle && is_complete { IDLE_TICK } else { BUSY_TICK };
+
         for id in self.children.keys().copied().collect::<Vec<_>>() {
             self.expire_deadlines(id, now);
             self.expire_runs(id, now);
@@ -285,6 +291,7 @@ impl Pool {
         self.expire_grace(now);
     }
 
+    /// Cancels all handlers when the grace period ends, and kills the children after the clean-up.
     fn expire_grace(&mut self, now: Instant) {
         let PoolPhase::Stopping { deadline, .. } = self.phase else { return };
         if deadline + CLEANUP_TIME <= now {
@@ -324,6 +331,7 @@ impl Pool {
     /// Stops taking tasks, and gives the running tasks the grace period to finish.
     pub(super) fn stop(&mut self, end: PoolEnd, now: Instant) {
         match &mut self.phase {
+            // A stop overrides a restart that is in progress, but keeps its deadline.
             PoolPhase::Stopping { since, then: then @ PoolEnd::Changed, .. } => {
                 *since = now;
                 *then = end;
@@ -336,6 +344,7 @@ impl Pool {
         }
     }
 
+    /// Enters a final `phase`. Each child is closed once it has finished its tasks.
     fn end(&mut self, phase: PoolPhase) {
         self.phase = phase;
         self.commands.push(PoolCommand::Resign);

@@ -64,6 +64,24 @@ pub(super) struct ChildSpec {
     pub(super) input: Option<OwnedFd>,
 }
 
+impl ChildSpec {
+    /// Returns the command for a guard, which starts the program through `pinfold work-child`.
+    fn guard_command(&self) -> io::Result<Command> {
+        let mut command = Command::new(self_exe()?);
+        command.args(["guard", "--"]).arg(self_exe()?).args(["work-child", "--"]);
+        command.args(&self.program);
+        match &self.hosts {
+            Some(hosts) => command.env("PINFOLD_WORK_HOSTS", hosts),
+            None => command.env_remove("PINFOLD_WORK_HOSTS"),
+        };
+        match &self.input {
+            Some(input) => command.env("PINFOLD_WORK_INPUT", input.as_raw_fd().to_string()),
+            None => command.env_remove("PINFOLD_WORK_INPUT"),
+        };
+        Ok(command)
+    }
+}
+
 /// Returns a copy of the standard input that every child inherits, or `None` if it is closed.
 pub(super) fn share_stdin() -> Option<OwnedFd> {
     // Descriptor 3 becomes the child's socket.
@@ -190,20 +208,14 @@ impl Process {
         let (control, guard_end) = StdUnixStream::pair()?;
         let (socket, child_end) = StdUnixStream::pair()?;
         let [_, stdout, stderr] = clone_stdio()?;
-        let mut command = Command::new(self_exe()?);
-        command.args(["guard", "--"]).arg(self_exe()?).args(["work-child", "--"]);
-        command.args(&spec.program);
-        match &spec.hosts {
-            Some(hosts) => command.env("PINFOLD_WORK_HOSTS", hosts),
-            None => command.env_remove("PINFOLD_WORK_HOSTS"),
-        };
-        match &spec.input {
-            Some(input) => command.env("PINFOLD_WORK_INPUT", input.as_raw_fd().to_string()),
-            None => command.env_remove("PINFOLD_WORK_INPUT"),
-        };
+
+        let mut command = spec.guard_command()?;
         // In a process group of its own, the guard does not receive Ctrl-C.
         command.stdin(OwnedFd::from(guard_end)).stdout(Stdio::null()).process_group(0);
         let guard = command.spawn()?;
+
+        // The child's socket travels as its standard input, until `work-child` moves it to
+        // descriptor 3.
         let streams = [child_end.into(), stdout, stderr];
         send_streams(&control, &streams)?;
         control.set_nonblocking(true)?;
@@ -221,16 +233,21 @@ impl Process {
         })
     }
 
+    /// Serves the child, and then kills what is left of it. The exit must not be reported earlier,
+    /// because the pool then returns the tasks to the queue.
     async fn run(mut self, mut requests: UnboundedReceiver<ProcessRequest>) -> ChildExit {
         let exit = self.serve(&mut requests).await.unwrap_or_else(ChildExit::Broken);
+
         // The guard treats EOF as the request to kill everything.
         let _ = self.control.shutdown().await;
         let cleaned = timeout(CLEANUP_TIMEOUT, self.guard.wait()).await;
+        // If the guard has failed or is stuck, at least the child's process group is killed.
         if !matches!(cleaned, Ok(Ok(status)) if status.success())
             && let Some(group) = self.child
         {
             let _ = kill_process_group(group, Signal::KILL);
         }
+
         // The child may have finished a task just before its end.
         if !matches!(exit, ChildExit::Broken(_)) {
             drop(self.catch_up().await);
@@ -271,6 +288,7 @@ impl Process {
                         let _ = rustix::io::write(&self.control, &ms.to_ne_bytes());
                     }
                     Some(ProcessRequest::CatchUp) => {
+                        // The time is taken first, so that the read covers all that precedes it.
                         let now = Instant::now();
                         self.catch_up().await?;
                         self.emit(ProcessEvent::CaughtUp(now)).await;
@@ -303,6 +321,7 @@ impl Process {
     /// Handles the numbers that the guard has sent, and returns the child's exit if it is one.
     async fn read_guard_reports(&mut self) -> Option<ChildExit> {
         while let Ok(number) = self.control_input.try_get_i32_ne() {
+            // The first number is the child's process ID, and the others are wait statuses.
             if self.child.is_none() {
                 let guard = self.guard.id().and_then(|id| Pid::from_raw(id.cast_signed()));
                 self.streams = None;

@@ -23,7 +23,7 @@ use super::npm::NpmShell;
 use super::outboxes::Outboxes;
 use super::outcome::AttemptNotes;
 use super::pool::{
-    ChildFeatures, ChildId, Delivery, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run,
+    ChildExit, ChildFeatures, ChildId, Delivery, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run,
 };
 use super::process::{ChildSpec, ProcessEvent, ProcessEvents, ProcessHandle};
 use super::protocol::{AppDefinition, ChildMessage, FinalFailure, SupervisorMessage};
@@ -142,11 +142,13 @@ impl<'a> Supervisor<'a> {
         let mut timer = std::pin::pin!(sleep_until(self.pool.wake_at()));
         let mut events = Vec::new();
         loop {
+            // The branches below only report events to the pool. Its decisions take effect here.
             self.execute_commands();
             if self.pool.has_ended() {
                 self.publish_status();
                 return self.finish(signals).await;
             }
+
             if timer.deadline() != self.pool.wake_at() {
                 timer.as_mut().reset(self.pool.wake_at());
             }
@@ -182,7 +184,7 @@ impl<'a> Supervisor<'a> {
                 }
                 Some(opened) = OptionFuture::from(self.connecting.as_mut()) => self.on_open(opened),
                 (child, query) = self.outboxes.next_query() => {
-                    self.children.get(&child).inspect(|child| child.handle.send(&query));
+                    self.with_child(child, |handle| handle.send(&query));
                 }
                 1.. = self.events.recv_many(&mut events, EVENTS_PER_PLAN) => {
                     self.on_process_events(&mut events);
@@ -200,12 +202,15 @@ impl<'a> Supervisor<'a> {
             _ = timeout(limit, recorded) => {}
             _ = signals.next() => self.pool.on_signal(Instant::now()),
         }
+
+        // Recording an outcome needs the worker's session, so the worker leaves only now.
         let unrecorded = self.writes.len();
         self.writes.clear();
         self.starts.clear();
         if let Some(connection) = self.connection {
             connection.leave().await?;
         }
+
         match (self.failure, self.pool.into_end()) {
             (Some(failure), _) => Err(failure),
             (None, Err(reason)) => {
@@ -262,7 +267,8 @@ impl<'a> Supervisor<'a> {
     }
 
     fn on_worker_event(&mut self, event: Option<WorkerEvent>) {
-        let (now, Some(connection)) = (Instant::now(), &self.connection) else { return };
+        let now = Instant::now();
+        let Some(connection) = &self.connection else { return };
         let retry_at = || {
             if connection.host.is_in_outage() {
                 connection.host.handler_deadline()
@@ -297,65 +303,82 @@ impl<'a> Supervisor<'a> {
         let batches = events.chunk_by(|one, next| one.0 == next.0);
         let small = batches.filter(|batch| batch.len() < MIN_EVENTS_PER_READ);
         let senders: Vec<_> = small.map(|batch| batch[0].0).collect();
+
         for (child, event) in events.drain(..) {
             self.on_process_event(child, event);
         }
+
+        // The queues are measured after the events, which may have shortened them. A child that
+        // still has a long queue stays busy while its next messages accumulate.
         for id in senders.into_iter().filter(|id| self.pool.has_long_queue(*id)) {
-            self.children.get(&id).inspect(|child| child.handle.defer_reads());
+            self.with_child(id, ProcessHandle::defer_reads);
         }
     }
 
     fn on_process_event(&mut self, id: ChildId, event: ProcessEvent) {
         match event {
             ProcessEvent::Spawned { child, guard } => {
-                self.children
-                    .entry(id)
-                    .and_modify(|supervised| supervised.ids = Some(ProcessIds { child, guard }));
+                if let Some(supervised) = self.children.get_mut(&id) {
+                    supervised.ids = Some(ProcessIds { child, guard });
+                }
             }
             ProcessEvent::Message(message) => {
                 self.has_heard_child = true;
                 self.on_message(id, message);
             }
             ProcessEvent::CaughtUp(read_at) => self.pool.on_caught_up(id, read_at),
-            ProcessEvent::Exited(exit) => {
-                if self.children.remove(&id).is_some_and(|child| child.handle.is_past_deadline()) {
-                    self.pool.on_fenced(id);
-                }
-                self.pool.restart_reason(id).inspect(|reason| self.monitor.record_restart(reason));
-                for Run { task, .. } in self.pool.runs(id) {
-                    self.notes.entry((task.task.clone(), task.token)).or_default().has_exited =
-                        true;
-                }
-                self.outboxes.on_exit(id);
-                self.pool.on_exit(id, &exit, Instant::now());
-            }
+            ProcessEvent::Exited(exit) => self.on_exit(id, &exit),
         }
+    }
+
+    fn on_exit(&mut self, id: ChildId, exit: &ChildExit) {
+        // A child that is past its deadline counts as killed by its guard. The pool must learn that
+        // before the exit, or it would blame the child's tasks for a crash.
+        if self.children.remove(&id).is_some_and(|child| child.handle.is_past_deadline()) {
+            self.pool.on_fenced(id);
+        }
+
+        // `Pool::on_exit` forgets the child, so its phase and its runs are read first.
+        if let Some(reason) = self.pool.restart_reason(id) {
+            self.monitor.record_restart(reason);
+        }
+        for Run { task, .. } in self.pool.runs(id) {
+            self.notes.entry((task.task.clone(), task.token)).or_default().has_exited = true;
+        }
+
+        self.outboxes.on_exit(id);
+        self.pool.on_exit(id, exit, Instant::now());
+    }
+
+    /// Handles a child that has loaded the application.
+    fn on_ready(&mut self, child: ChildId, app: Box<AppDefinition>, now: Instant) {
+        let selected = match self.arguments.selection.apply(&app.tasks) {
+            Ok(selected) => selected,
+            Err(reason) => return self.pool.on_load_error(child, reason, now),
+        };
+        let tasks = selected.iter().map(|task| (task.name.clone(), task.is_async));
+        let features = ChildFeatures {
+            confirms_starts: app.confirms_starts,
+            queues_starts: app.queues_starts,
+            withholds_partial_results: app.withholds_partial_results,
+        };
+        self.pool.on_ready(child, &app.root, tasks.collect(), features, now);
+        self.outboxes.on_ready(child, &app, &self.monitor);
+        self.app = Some(app);
     }
 
     fn on_message(&mut self, child: ChildId, message: ChildMessage) {
         let now = Instant::now();
         let (run, outcome) = match message {
-            ChildMessage::Ready(app) => {
-                let selected = match self.arguments.selection.apply(&app.tasks) {
-                    Ok(selected) => selected,
-                    Err(reason) => return self.pool.on_load_error(child, reason, now),
-                };
-                let tasks = selected.iter().map(|task| (task.name.clone(), task.is_async));
-                let features = ChildFeatures {
-                    confirms_starts: app.confirms_starts,
-                    queues_starts: app.queues_starts,
-                    withholds_partial_results: app.withholds_partial_results,
-                };
-                self.pool.on_ready(child, &app.root, tasks.collect(), features, now);
-                self.outboxes.on_ready(child, &app, &self.monitor);
-                return self.app = Some(app);
-            }
+            ChildMessage::Ready(app) => return self.on_ready(child, app, now),
             ChildMessage::LoadError { message, trace } => {
                 let report = format!("{message}\n{}", trace.unwrap_or_default());
                 return self.pool.on_load_error(child, report.trim_end().to_owned(), now);
             }
             ChildMessage::Retire { fault: None } => return self.pool.retire(child),
-            ChildMessage::Retire { fault: Some(it) } => return self.pool.on_fault(child, &it, now),
+            ChildMessage::Retire { fault: Some(fault) } => {
+                return self.pool.on_fault(child, &fault, now);
+            }
             ChildMessage::Answer { query, answer } => {
                 return self.outboxes.on_answer(child, query, answer);
             }
@@ -399,6 +422,8 @@ impl<'a> Supervisor<'a> {
             }
             ChildMessage::GiveBack { run } => (run, HandlerOutcome::GivenBack),
         };
+
+        // The handler has returned. The child's memory is only measured if `--max-memory` is set.
         let ids = self.pool.settings().max_memory.and_then(|_| self.children.get(&child)?.ids);
         let resident = ids.and_then(|ids| private_memory(ids.child));
         self.pool.on_answer(child, run, outcome, resident, now);
@@ -425,12 +450,16 @@ impl<'a> Supervisor<'a> {
             let spawned = self.children.iter().filter_map(|(id, child)| Some((*id, child.ids?)));
             self.memory.check(&mut self.pool, &spawned.collect::<Vec<_>>(), now);
         }
+
+        // The guards' deadlines are only extended while this loop runs and the servers respond.
+        // Otherwise, the guards kill the handlers that must not outlive the session.
         if let Some(connection) = &self.connection {
             let deadline = connection.host.handler_deadline();
             for (id, child) in &mut self.children {
                 child.handle.set_deadline(self.pool.needs_session(*id).then_some(deadline));
             }
         }
+
         // The worker drains by itself if its master has failed.
         if self.connection.as_ref().is_some_and(|connection| connection.worker.is_draining()) {
             self.pool.stop(PoolEnd::Stopped, now);
@@ -439,6 +468,7 @@ impl<'a> Supervisor<'a> {
             tracing::info!("npm has exited; stopping");
             self.pool.stop(PoolEnd::Stopped, now);
         }
+
         self.pool.tick(now);
         self.publish_status();
     }
@@ -457,24 +487,33 @@ impl<'a> Supervisor<'a> {
     fn execute_commands(&mut self) {
         let commands = self.pool.plan(Instant::now());
         // The capacity goes first, so that the master does not offer a returned task here again.
-        if let Some(QueueConnection { host, .. }) = &self.connection {
-            if let Some(capacity) = self.pool.exclusive_capacity()
-                && self.exclusive_capacity.replace(capacity) != Some(capacity)
-            {
-                host.set_exclusive_capacity(capacity, self.pool.blocking_tasks());
-            }
-            if self.capacity != self.pool.capacity() {
-                self.capacity = self.pool.capacity();
-                host.set_capacity(self.capacity);
-            }
-            if self.queue_room != self.pool.queue_room() {
-                self.queue_room = self.pool.queue_room();
-                host.set_queue_room(self.queue_room);
-            }
-        }
+        self.advertise_capacity();
         for command in commands {
             self.execute(command);
         }
+        self.send_unseen_failures();
+    }
+
+    /// Passes on to the worker those of the pool's capacities that have changed.
+    fn advertise_capacity(&mut self) {
+        let Some(QueueConnection { host, .. }) = &self.connection else { return };
+        if let Some(capacity) = self.pool.exclusive_capacity()
+            && self.exclusive_capacity.replace(capacity) != Some(capacity)
+        {
+            host.set_exclusive_capacity(capacity, self.pool.blocking_tasks());
+        }
+        if self.capacity != self.pool.capacity() {
+            self.capacity = self.pool.capacity();
+            host.set_capacity(self.capacity);
+        }
+        if self.queue_room != self.pool.queue_room() {
+            self.queue_room = self.pool.queue_room();
+            host.set_queue_room(self.queue_room);
+        }
+    }
+
+    /// Gives one child the final failures to log. They are kept while no child is ready.
+    fn send_unseen_failures(&mut self) {
         if !self.unseen.is_empty()
             && let Some(child) = self.pool.least_busy_child().and_then(|id| self.children.get(&id))
         {
@@ -484,8 +523,14 @@ impl<'a> Supervisor<'a> {
         }
     }
 
+    /// Makes a request of a child, unless it has exited.
+    fn with_child(&self, id: ChildId, request: impl FnOnce(&ProcessHandle)) {
+        if let Some(child) = self.children.get(&id) {
+            request(&child.handle);
+        }
+    }
+
     fn execute(&mut self, command: PoolCommand) {
-        let handle = |child| self.children.get(&child).map(|child| &child.handle);
         match command {
             PoolCommand::Spawn(child) => {
                 let handle = ProcessHandle::spawn(child, self.spec, self.event_sender.clone());
@@ -498,15 +543,15 @@ impl<'a> Supervisor<'a> {
                 }
                 self.monitor.record_start(&task.name, waited);
             }
-            PoolCommand::CatchUp(child) => _ = handle(child).inspect(|handle| handle.catch_up()),
+            PoolCommand::CatchUp(child) => self.with_child(child, ProcessHandle::catch_up),
             PoolCommand::Cancel { child, run, reason, kill_in, timed_out } => {
                 let reason = reason.into();
                 let kill_in_ms = kill_in.as_millis().try_into().unwrap_or(u64::MAX);
                 let message = SupervisorMessage::Cancel { run, reason, kill_in_ms, timed_out };
-                handle(child).inspect(|handle| handle.send(&message));
+                self.with_child(child, |handle| handle.send(&message));
             }
-            PoolCommand::Close(child) => _ = handle(child).inspect(|handle| handle.close()),
-            PoolCommand::Kill(child) => _ = handle(child).inspect(|handle| handle.kill()),
+            PoolCommand::Close(child) => self.with_child(child, ProcessHandle::close),
+            PoolCommand::Kill(child) => self.with_child(child, ProcessHandle::kill),
             PoolCommand::Join => {
                 let arguments = self.arguments;
                 let hosts = self.spec.hosts.as_deref();
@@ -552,9 +597,11 @@ impl<'a> Supervisor<'a> {
         }));
     }
 
+    /// Sends a task to a child, if the worker may still run it.
     fn start(&mut self, child: ChildId, Run { id, task }: &Run, delivery: Delivery) {
         let Some(QueueConnection { host, .. }) = &self.connection else { return };
         let Some(Supervised { handle, .. }) = self.children.get_mut(&child) else { return };
+
         let may_run =
             if delivery.needs_dispatch { host.dispatch(task) } else { host.holds(&**task) };
         let held = may_run.then(|| host.resolved(task).zip(host.details(&**task))).flatten();
@@ -562,7 +609,11 @@ impl<'a> Supervisor<'a> {
             // The worker has lost the task, or the servers have fallen silent.
             return self.pool.on_start_recorded(*id, false, Instant::now());
         };
+
+        // The guard gets its deadline before the child gets the task, so that the handler is killed
+        // in time even if the supervisor freezes right after sending it.
         handle.set_deadline(self.pool.needs_session(child).then(|| host.handler_deadline()));
+
         let terms = host.terms(&task).unwrap_or_default();
         if let trace_id @ Some(_) = trace_id(&details) {
             self.notes.entry((task.task.clone(), task.token)).or_default().trace_id = trace_id;

@@ -46,6 +46,8 @@ impl Pool {
             child.responded_at = now;
             child.features = features;
         });
+
+        // The worker joins the queue only when all of its first children can take tasks.
         let ready = self.children.values().filter(|child| child.is_ready()).count();
         if self.phase == PoolPhase::Loading && ready == self.settings.processes {
             self.phase = PoolPhase::Working;
@@ -86,7 +88,9 @@ impl Pool {
         let reason = format!("the process {exit}");
         let is_busy = child.is_busy();
         let verdict = match child.phase {
+            // The pool chose the verdict when it killed the child; the exit status adds nothing.
             ChildPhase::Killed(verdict) => verdict,
+            // Only an idle child is closed, so there are no runs to end.
             ChildPhase::Closing { .. } => return,
             ChildPhase::Loading { .. } => return self.on_load_error(id, reason, now),
             ChildPhase::Ready if self.is_ending() && exit.is_shutdown_signal() => Verdict::Stopping,
@@ -234,6 +238,7 @@ impl Pool {
         if let Some((_, reason)) = child.fault.take_if(|(at, _)| *at <= now) {
             return self.stop_runs(id, &Verdict::Doubtful(reason), now);
         }
+
         let silence = now.saturating_duration_since(child.responded_at + child.transfer_time());
         if silence < CONFIRMATION_TIMEOUT || !child.owes_confirmation(self.settings.concurrency) {
             return;

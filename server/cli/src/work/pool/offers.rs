@@ -46,15 +46,21 @@ impl Pool {
 
     /// Gives the waiting offers to the least loaded children that have room.
     pub(super) fn place_offers(&mut self, now: Instant) {
-        // Whether an offer of each kind is left, by `is_exclusive`. No later one may overtake it.
-        let mut is_left = [false; 2];
+        // Once an offer has to wait, no later one of the same kind may overtake it.
+        let mut exclusive_waits = false;
+        let mut shared_waits = false;
         let mut index = 0;
         while let Some(Offer { slot, .. }) = self.offers.get(index) {
-            let kind = usize::from(slot.is_exclusive);
-            let find = || self.find_slot(slot).or_else(|| self.find_queue(slot, now));
-            match (!is_left[kind]).then(find).flatten() {
-                Some(id) => self.place(index, id, now),
-                None => (is_left[kind], index) = (true, index + 1),
+            let kind_waits =
+                if slot.is_exclusive { &mut exclusive_waits } else { &mut shared_waits };
+            if !*kind_waits
+                && let Some(id) = self.find_slot(slot).or_else(|| self.find_queue(slot, now))
+            {
+                // This removes the offer, so `index` then refers to the next one.
+                self.place(index, id, now);
+            } else {
+                *kind_waits = true;
+                index += 1;
             }
         }
     }
@@ -114,13 +120,15 @@ impl Pool {
         let Some(Offer { slot, .. }) = self.offers.remove(index) else { return };
         child.tasks += 1;
         child.is_retiring = self.settings.max_tasks.is_some_and(|max| child.tasks >= max);
+
+        // The task occupies its slot from now on, even while its start is being recorded.
         let run = slot.run.clone();
         let runs_at_once = slot.terms.runs_at_once;
         child.slots.push_back(slot);
         if runs_at_once {
-            self.send(id, run.id, now)
+            self.send(id, run.id, now);
         } else {
-            self.commands.push(PoolCommand::RecordStart(run))
+            self.commands.push(PoolCommand::RecordStart(run));
         }
     }
 
@@ -130,20 +138,23 @@ impl Pool {
         let Some((&id, child)) = self.children.iter_mut().find(|(_, child)| has_run(child)) else {
             return;
         };
+        // The child may have been killed, or reported a fault, while the start was being recorded.
         if may_run && matches!(child.phase, ChildPhase::Ready) && child.fault.is_none() {
             self.send(id, run, now);
-        } else {
-            self.commands
-                .extend(child.take_slot(run).map(|slot| PoolCommand::Release(slot.run.task)));
+        } else if let Some(slot) = child.take_slot(run) {
+            self.commands.push(PoolCommand::Release(slot.run.task));
         }
     }
 
     fn send(&mut self, id: ChildId, run: u64, now: Instant) {
         let Some(child) = self.children.get_mut(&id) else { return };
         let concurrency = child.max_handlers(self.settings.concurrency);
+        // The child's silence counts from the first start that it can confirm. Later starts must
+        // not reset that time, or they would hide a blocked child.
         if child.slots.len() <= concurrency && !child.owes_confirmation(concurrency) {
             child.responded_at = now;
         }
+
         let Some(slot) = child.slots.iter_mut().rfind(|slot| slot.run.id == run) else { return };
         slot.send(now);
         let needs_dispatch = slot.terms.runs_at_once;
@@ -151,6 +162,7 @@ impl Pool {
             (needs_dispatch && child.features.queues_starts).then(|| now + HANDOVER_TIMEOUT);
         slot.take_back_at = deadline;
         self.wake_at = slot.deadline().map_or(self.wake_at, |(at, _)| at.min(self.wake_at));
+
         let delivery = Delivery { concurrency, deadline, needs_dispatch };
         self.commands.push(PoolCommand::Start(id, slot.run.clone(), delivery));
         if !child.features.confirms_starts {

@@ -74,13 +74,19 @@ impl Pool {
         let Some(child) = self.children.get_mut(&id) else { return };
         child.responded_at = now;
         let Some(mut slot) = child.take_slot(run) else {
-            return child.taken_back.retain(|other| *other != run);
+            // The pool has already taken the run back, and only waited for this answer.
+            child.taken_back.retain(|other| *other != run);
+            return;
         };
+
+        // A result can only override a stop if the child never reports the partial result of an
+        // interrupted handler.
         if child.features.withholds_partial_results
             && matches!(outcome, HandlerOutcome::Done(_) | HandlerOutcome::Forwarded(_))
         {
             slot.finish(now);
         }
+
         child.is_retiring |=
             resident.zip(self.settings.max_memory).is_some_and(|(bytes, max)| bytes > max);
         if slot.is_exclusive && child.is_retiring {
@@ -90,6 +96,7 @@ impl Pool {
             let is_short = now.saturating_duration_since(slot.since) <= SHORT_RUN;
             self.short_streak = if is_short { self.short_streak + 1 } else { 0 };
         }
+
         self.commands.push(slot.end(Ending::Outcome(outcome), now));
     }
 
@@ -124,6 +131,7 @@ impl Pool {
             Some((*id, child.slots.iter_mut().find(|slot| is_revoked(slot))?))
         });
         let Some((id, slot)) = found else { return false };
+
         // The end of the session ends a cancelled task, after which it can be retried.
         slot.terms.may_run_through_outage &= cause != Cause::Cancelled;
         let patient = after(now, self.settings.cancel_grace);
@@ -132,6 +140,7 @@ impl Pool {
             Cause::Cancelled => Stop::new(ending, patient),
             Cause::Deadline => Stop::new(ending, now + CLEANUP_TIME),
             _ if slot.terms.may_run_through_outage => Stop::external(ending, patient),
+            // The handler must be dead before another worker can start the task.
             _ => Stop::external(ending, patient.min(retry_at)),
         };
         let run = slot.run.id;
@@ -145,7 +154,9 @@ impl Pool {
         let mut stops = Vec::new();
         for (id, child) in &self.children {
             for slot in child.slots.iter().filter(|slot| slot.needs_session()) {
-                stops.extend(slot.stop().map(|stop| (*id, slot.run.id, stop.ending.clone())));
+                if let Some(stop) = slot.stop() {
+                    stops.push((*id, slot.run.id, stop.ending.clone()));
+                }
             }
         }
         for (id, run, ending) in stops {
@@ -158,9 +169,13 @@ impl Pool {
     fn stop_run(&mut self, id: ChildId, run: u64, mut stop: Stop, now: Instant) {
         let Some(slot) = self.slot(id, run) else { return };
         if !slot.is_sent() {
-            let slot = self.children.get_mut(&id).and_then(|child| child.take_slot(run));
-            return self.commands.extend(slot.map(|slot| PoolCommand::Release(slot.run.task)));
+            // The child does not know the task, so there is no handler to wait for.
+            if let Some(slot) = self.children.get_mut(&id).and_then(|child| child.take_slot(run)) {
+                self.commands.push(PoolCommand::Release(slot.run.task));
+            }
+            return;
         }
+
         // A cancellation does not extend the time limit.
         if let Some((deadline, _)) = slot.deadline() {
             stop.kill_at = stop.kill_at.min(deadline.max(now) + CLEANUP_TIME);
@@ -178,6 +193,7 @@ impl Pool {
                 earlier.kill_at = kill_at;
             }
         }
+
         self.wake_at = self.wake_at.min(kill_at);
         let kill_in = kill_at.saturating_duration_since(now);
         self.commands.push(PoolCommand::Cancel { child: id, run, reason, kill_in, timed_out });
@@ -221,6 +237,8 @@ impl Pool {
         self.kill_if_unstoppable(id, now);
     }
 
+    /// Kills a child whose handler has outlasted its stop, once the other handlers have had their
+    /// time to clean up.
     fn kill_if_unstoppable(&mut self, id: ChildId, now: Instant) {
         let slots = &self.children[&id].slots;
         // A task that waits behind another is taken back, which spares its child.
@@ -228,11 +246,12 @@ impl Pool {
         let stops = || unqueued().filter_map(|slot| Some((slot, slot.stop()?)));
         let pending = stops().map(|(_, stop)| stop.kill_at).filter(|at| *at > now);
         self.wake_at = pending.fold(self.wake_at, Instant::min);
+
         let overdue = stops().filter(|(_, stop)| stop.kill_at <= now);
         let Some((culprit, stop)) = overdue.min_by_key(|(_, stop)| stop.kill_at) else { return };
         let reason = format!("the process was killed to stop {}", culprit.run.task.task);
-        let is_timeout =
-            matches!(stop.ending, Ending::TimedOut(_) | Ending::Revoked(Cause::Deadline, _));
+        let is_timeout = stop.ending.is_timeout();
+
         // The other handlers may clean up first. A handler that stops in time is not a suspect.
         let is_unwarned = |slot: &Slot| match slot.stop() {
             Some(stop) => stop.kill_at > now + CLEANUP_TIME,
