@@ -90,6 +90,14 @@ pub(crate) async fn follow(arguments: &Follow) -> Result<u8, Failure> {
     result
 }
 
+/// The changes that one round copies.
+struct SourceChanges {
+    /// The znodes to create or update.
+    found: FoundTree,
+    /// The paths to delete from the target, including all descendants.
+    deleted: BTreeSet<String>,
+}
+
 struct Mirror {
     source: Client,
     history: History,
@@ -114,6 +122,9 @@ impl Mirror {
             signal = signals.next() => signal,
             copied = copying => return copied.map(|()| 0),
         };
+
+        // After the initial copy, the first signal asks for the final comparison, and only a second
+        // one aborts the command.
         if !self.has_copied {
             return Ok(propagate_status(killed_by(signal)));
         }
@@ -134,6 +145,7 @@ impl Mirror {
             let reason = "one of the source and the target is a subtree of the other";
             return Err(Failure::System(format!("{reason}; choose separate chroots")));
         }
+
         let Some(name) = existing else { return Ok(()) };
         if overwrites && is_same_tree(source, target, &format!("/{name}")).await? {
             let reason = "the source and the target are the same tree";
@@ -194,10 +206,12 @@ impl Mirror {
             Some(self.source.add_watch("/", AddWatchMode::PersistentRecursive).await?)
         };
         self.reconcile().await?;
+
         if !std::mem::replace(&mut self.has_copied, true) {
             self.warn_about_jobs();
             write_stdout(&format!("the copy is complete: {} znodes\n", self.target.known.len()))?;
         }
+
         let Some(watch) = watch else { return Ok(ControlFlow::Break(())) };
         // A new connection may lead to another history, which only `reconcile` can detect.
         tokio::select! {
@@ -218,35 +232,67 @@ impl Mirror {
             if events.iter().any(WatchEvent::is_overflow) {
                 break;
             }
+
             let mut paths = affected_paths(&self.source, events);
             paths.extend(postponed.keys().cloned());
-            let MirrorTarget { access, known, .. } = &self.target;
-            let mut found = FoundTree::new();
-            let read = read_changes(&self.source, access, known, &mut found, paths).await?;
-            let is_gone =
-                |path: &&String| found.get(*path).is_none_or(|znode| znode.stat.is_ephemeral());
-            let deleted = self.target.subtrees(read.iter().filter(is_gone));
-            found.retain(|path, _| !deleted.contains(path));
-            keep_copyable(&mut found, |path| known.contains_key(path) && !deleted.contains(path))?;
+            let SourceChanges { mut found, deleted } = self.read_source(paths).await?;
             self.history.update(&found, &deleted);
-            // If events are waiting, a counter may include children that we have yet to create.
-            // Creating them later would move the copy's counter too far, so we stay a round behind.
+
+            // The watch is checked after the reads, which may have seen changes beyond `events`.
             next = watch.try_next();
-            let due = std::mem::take(&mut postponed);
-            for (path, found) in &mut found {
-                let copied = known.get(path).map_or(0, |znode| znode.sequence);
-                let settled = due.get(path).copied().unwrap_or(copied);
-                if next.is_some() && found.znode.sequence > settled && !is_final(access, found) {
-                    postponed.insert(path.clone(), found.znode.sequence);
-                    found.znode.sequence = settled;
-                }
+            if next.is_some() {
+                postponed = self.postpone_counters(&mut found, &postponed);
+            } else {
+                postponed.clear();
             }
             self.target.update(without_stats(found), &deleted).await?;
+
             if next.is_none() {
                 next = watch.next().await;
             }
         }
         Ok(())
+    }
+
+    /// Reads the source's current state of `paths`, and of the znodes that depend on them.
+    async fn read_source(&self, paths: BTreeSet<String>) -> Result<SourceChanges, Failure> {
+        let MirrorTarget { access, known, .. } = &self.target;
+        let mut found = FoundTree::new();
+        let read = read_changes(&self.source, access, known, &mut found, paths).await?;
+
+        // Ephemeral znodes are not copied, so a znode that was replaced by one counts as deleted.
+        let is_gone =
+            |path: &&String| found.get(*path).is_none_or(|znode| znode.stat.is_ephemeral());
+        let deleted = self.target.subtrees(read.iter().filter(is_gone));
+
+        // The reads are not atomic, so they may have found a child of a znode that is now gone.
+        found.retain(|path, _| !deleted.contains(path));
+        keep_copyable(&mut found, |path| known.contains_key(path) && !deleted.contains(path))?;
+        Ok(SourceChanges { found, deleted })
+    }
+
+    /// Keeps the sequence counters in `found` one round behind, and returns the values that it has
+    /// held back. `due` has those of the previous round.
+    ///
+    /// While events are waiting, a counter may include children that we have yet to create.
+    /// Creating them later would move the copy's counter too far.
+    fn postpone_counters(
+        &self,
+        found: &mut FoundTree,
+        due: &BTreeMap<String, u64>,
+    ) -> BTreeMap<String, u64> {
+        let MirrorTarget { access, known, .. } = &self.target;
+        let mut postponed = BTreeMap::new();
+        for (path, found) in found {
+            let copied = known.get(path).map_or(0, |znode| znode.sequence);
+            let settled = due.get(path).copied().unwrap_or(copied);
+            // The ACL of a final znode would forbid advancing its counter in a later round.
+            if found.znode.sequence > settled && !is_final(access, found) {
+                postponed.insert(path.clone(), found.znode.sequence);
+                found.znode.sequence = settled;
+            }
+        }
+        postponed
     }
 
     /// Reads both trees and makes the target match the source. Returns `true` if the target already
@@ -256,13 +302,20 @@ impl Mirror {
         let (mut source, target) =
             tokio::try_join!(read_tree(&self.source, &progress), self.target.read_tree(&progress))?;
         drop(progress);
+
+        // The children of a final znode cannot be corrected later, so a stale listing of them is
+        // read again now.
         let access = &self.target.access;
         let stale =
             source.iter().filter(|(_, znode)| znode.has_stale_listing && is_final(access, znode));
         let stale: BTreeSet<_> = stale.map(|(path, _)| path.clone()).collect();
         read_changes(&self.source, access, &Tree::new(), &mut source, stale).await?;
         keep_copyable(&mut source, |_| false)?;
+
+        // This fails if the source has lost data. It must precede the writes, which would repeat
+        // the loss on the target.
         self.history.replace(&self.source, &source).await?;
+
         let mut source = without_stats(source);
         let warning = include_skips(&mut source);
         if self.target.known.is_empty() {

@@ -12,7 +12,7 @@ use pinfold_storage::{
 use serde::Serialize;
 
 use super::backup_metrics::{MetricsFile, record_failure};
-use super::completeness::{check_log, has_running_server, is_data_directory};
+use super::completeness::{CheckedLog, check_log, has_running_server, is_data_directory};
 use super::log::inspect;
 use super::output::{OfflineError, Output, error_at, other_error, warn};
 use super::permissions::restrict_backup;
@@ -105,26 +105,15 @@ fn extend(
     Backup { directory, metrics_file, .. }: &Backup,
     folder: &Path,
 ) -> Result<bool, OfflineError> {
-    let source = inspect(directory).map_err(|error| match directory.to_str() {
-        Some(word @ ("list" | "verify")) if !directory.exists() => {
-            other_error(format!("{error}; did you mean `pinfold backup --{word}`?"))
-        }
-        _ => error,
-    })?;
+    let source = open_source(directory)?;
     reject_inside_data(folder)?;
+
     // The copy starts after this time was read, so it has every write up to the time.
     let started = Timestamp::now();
     let served = last_served(&source);
-    let checking = Progress::timing("checking the log");
-    let ending = check_log(&select(&source, None, None)?.view)?;
-    drop(checking);
-    if ending.last == 0 {
-        return Err(error_at(
-            directory,
-            "the server has no data yet; wait until it serves clients",
-        ));
-    }
+    let log = check_source(&source, directory)?;
     let is_running = is_data_directory(&source).then(|| has_running_server(&source));
+
     let copying = show_size(folder.to_owned());
     let report = if is_data_directory(&source) {
         back_up(Arc::new(OsFileSystem), &source, folder)?
@@ -133,9 +122,12 @@ fn extend(
     };
     drop(copying);
     copy_id(directory, folder)?;
-    for warning in ending.gaps.into_iter().chain(report.warnings) {
+    for warning in log.gaps.into_iter().chain(report.warnings) {
         warn(warning);
     }
+
+    // The last entry of an idle server is old even if the backup is current, so the later of both
+    // times counts. A clock that was ahead must not date the backup in the future.
     let written = time_at(&select(&inspect(folder)?, None, None)?.view, report.summary.last);
     let data_time = served.max(written).map(|time| time.min(Timestamp::now()));
     if let Some(warning) = staleness(directory, is_running, data_time, started) {
@@ -146,6 +138,7 @@ fn extend(
         let directory = directory.display();
         warn(format_args!("{folder} is inside {directory} and is lost with it"));
     }
+
     out.print(&BackupSummary {
         folder: folder.display().to_string(),
         first: report.summary.first,
@@ -155,6 +148,8 @@ fn extend(
         outcome: report.outcome.name(),
         data_time: data_time.map(|time| format!("{time:.3}")),
     })?;
+
+    // The metrics come last, so that they only report a success if every step has succeeded.
     match metrics_file {
         // Nothing was backed up, so this run does not count as a success.
         Some(path) if report.outcome == BackupOutcome::SourceBehind => record_failure(folder, path),
@@ -164,6 +159,30 @@ fn extend(
         None => {}
     }
     Ok(true)
+}
+
+/// Opens the directory to back up. The error has a hint if its name looks like a mistyped flag.
+fn open_source(directory: &Path) -> Result<Inspection, OfflineError> {
+    inspect(directory).map_err(|error| match directory.to_str() {
+        Some(word @ ("list" | "verify")) if !directory.exists() => {
+            other_error(format!("{error}; did you mean `pinfold backup --{word}`?"))
+        }
+        _ => error,
+    })
+}
+
+/// Fails if the log of `source` is damaged or empty.
+fn check_source(source: &Inspection, directory: &Path) -> Result<CheckedLog, OfflineError> {
+    let checking = Progress::timing("checking the log");
+    let log = check_log(&select(source, None, None)?.view)?;
+    drop(checking);
+    if log.last == 0 {
+        return Err(error_at(
+            directory,
+            "the server has no data yet; wait until it serves clients",
+        ));
+    }
+    Ok(log)
 }
 
 /// Returns when the running server of `source` last served writes, which it records as the
@@ -218,6 +237,7 @@ fn copy_backup(source: &Inspection, folder: &Path) -> Result<BackupReport, Offli
     let existing = inspect(folder).and_then(|copy| all_ranges(&copy)).unwrap_or_default();
     let end = |range: &RestorableRange| (range.last.term, range.last.index);
     let copied_end = existing.last().map(end);
+
     let mut copied = 0;
     let mut warnings = Vec::new();
     for range in earlier.iter().filter(|range| Some(end(range)) > copied_end) {
@@ -232,6 +252,8 @@ fn copy_backup(source: &Inspection, folder: &Path) -> Result<BackupReport, Offli
             Err(error) => return Err(error.into()),
         }
     }
+
+    // Damage only skips an older range, but in the latest range it fails the backup.
     let mut report = back_up(Arc::new(OsFileSystem), &latest, folder)?;
     report.summary.copied += copied;
     warnings.append(&mut report.warnings);

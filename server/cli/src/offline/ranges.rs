@@ -38,12 +38,14 @@ pub(super) fn select(
     if number.is_none() && directory.listed_ranges().is_none() {
         return Ok(SelectedRange { number, view: directory.clone() });
     }
+
     let ranges = all_ranges(directory)?;
     let numbered = || (1..).zip(&ranges);
     let reject = |problem: String| {
         let list: Vec<String> = numbered().map(|(n, range)| describe(n, range)).collect();
         Err(error_at(directory.path(), format!("{problem}; {}", list.join(", "))))
     };
+
     let matches = |(found, range): &(usize, &RestorableRange)| {
         number.is_none_or(|number| number == *found) && at.is_none_or(|at| range.contains(at))
     };
@@ -55,6 +57,8 @@ pub(super) fn select(
             (None, _) => "there is no such range".to_owned(),
         });
     };
+
+    // Ranges can overlap. The newest one is only a safe choice if they agree on the record.
     if let Some(at) = at.filter(|_| candidates.len() > 1) {
         let ours = Version::read(directory, range, at);
         let differs = |other| ours.differs_from(&Version::read(directory, other, at));

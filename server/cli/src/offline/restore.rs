@@ -145,6 +145,7 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
             return Err(error_at(source, problem));
         }
     }
+
     // Claim the target before the slow replay, to fail early and to keep servers from starting on
     // the empty directory.
     let target = NewDataDir::claim(directory, args.data_log_dir.as_deref(), &[source])?;
@@ -155,10 +156,14 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
     for warning in &point.warnings {
         warn(warning);
     }
+
+    // The summary names the source's last write, so the zxid is read before the state changes.
     let zxid = format!("{:#x}", state.last_zxid());
     if args.expire_sessions {
         state.close_all_sessions();
     }
+
+    // The lost writes may have issued sequence numbers and task IDs, which must not recur.
     let skipped_sequences = args.skip_sequences.unwrap_or_else(|| {
         let written = point.time.as_ref().and_then(|time| time.parse().ok());
         let now_ms = Timestamp::now().as_millisecond();
@@ -166,6 +171,7 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
     });
     state.skip_sequences(skipped_sequences);
     target.fill(source, &state)?;
+
     out.print(&RestoreSummary {
         directory: directory.display().to_string(),
         znodes: state.node_count(),
@@ -207,6 +213,7 @@ fn load_directory(
             "the log of {path} ends at {last}; any writes between then and {wanted} are missing"
         ));
     }
+
     let saved = Expectation::read(directory)?.hard_state();
     if saved.is_some_and(|saved| saved.abstains) {
         warnings.push(format!(
@@ -214,12 +221,19 @@ fn load_directory(
              another server or a recent backup"
         ));
     }
+
     // A snapshot contains only committed records.
     let snapshot = directory.snapshots()?.last().map_or(0, |id| id.index);
     let committed = saved.map(|saved| saved.commit.max(snapshot).min(index));
-    let index = Some(index);
-    let range = selection.number;
-    Ok((state, RestorePoint { from: source, index, time, range, committed, warnings }))
+    let point = RestorePoint {
+        from: source,
+        index: Some(index),
+        time,
+        range: selection.number,
+        committed,
+        warnings,
+    };
+    Ok((state, point))
 }
 
 /// Loads the state from a snapshot file in Pinfold's or ZooKeeper's format.

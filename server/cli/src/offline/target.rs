@@ -49,14 +49,11 @@ impl NewDataDir {
         let roots = [path].into_iter().chain(log_dir);
         let roots = roots.map(|root| absolute(root).map_err(|error| error_at(root, error)));
         let roots = roots.collect::<Result<Vec<_>, _>>()?;
-        let log_lock = roots.get(1).map(|root| root.join("log").join(LOCK_FILE));
-        let files = [roots[0].join(LOCK_FILE), roots[0].join("pinfold.restoring")];
-        let files: Vec<PathBuf> = log_lock.into_iter().chain(files).collect();
-        let missing = files.iter().flat_map(|file| file.ancestors()).filter(|path| !path.exists());
-        let mut created: Vec<PathBuf> = missing.map(Path::to_owned).collect();
-        created.sort_by(|a, b| b.cmp(a));
-        created.dedup();
+
+        // Both depend on which paths exist, so they are determined before anything is created.
+        let created = paths_to_create(&roots);
         let owner = find_owner(&roots[0], sources[0]);
+
         roots.iter().try_for_each(|root| create_ancestors(root))?;
         restrict_data_dir(sources, path, owner.as_ref());
         let claim = DataDir::claim_to_restore(Arc::new(OsFileSystem), path, log_dir)?;
@@ -70,6 +67,7 @@ impl NewDataDir {
     pub(super) fn fill(mut self, source: &Path, state: &StateMachine) -> Result<(), OfflineError> {
         let path = self.roots[0].clone();
         let id = read_id(&path)?.map_or_else(|| read_id(source), |id| Ok(Some(id)))?;
+
         // From here on, a failure leaves the directory marked as unfinished.
         let claim = self.claim.take().expect("only `fill` and `drop` take the claim");
         copy_id(source, &path)?;
@@ -108,6 +106,19 @@ impl Drop for NewDataDir {
             }
         }
     }
+}
+
+/// Returns the files and directories that claiming `roots` will create. Children precede their
+/// parents, so that they can be removed in this order.
+fn paths_to_create(roots: &[PathBuf]) -> Vec<PathBuf> {
+    let log_lock = roots.get(1).map(|root| root.join("log").join(LOCK_FILE));
+    let files = [roots[0].join(LOCK_FILE), roots[0].join("pinfold.restoring")];
+    let files: Vec<PathBuf> = log_lock.into_iter().chain(files).collect();
+    let missing = files.iter().flat_map(|file| file.ancestors()).filter(|path| !path.exists());
+    let mut created: Vec<PathBuf> = missing.map(Path::to_owned).collect();
+    created.sort_by(|a, b| b.cmp(a));
+    created.dedup();
+    created
 }
 
 /// Returns the metadata of the directory that shows which user runs the server: `target`, its

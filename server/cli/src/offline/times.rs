@@ -84,6 +84,7 @@ fn check_clock(view: &Inspection, time: Timestamp) -> Result<(), OfflineError> {
     let mut last_earlier = 0;
     let mut reached = 0;
     for base in [SnapshotId::ORIGIN].into_iter().chain(view.snapshots()?) {
+        // A snapshot only serves to resume after a gap or damage, so no record is read twice.
         let Some(Ok(records)) = (base.index >= reached).then(|| view.records_after(base)) else {
             continue;
         };
@@ -102,6 +103,7 @@ fn check_clock(view: &Inspection, time: Timestamp) -> Result<(), OfflineError> {
             }
         }
     }
+
     let Some(((first, later), (back, earlier))) = first_later.zip(step_back) else { return Ok(()) };
     let if_ahead = last_earlier.max(back - 1);
     let if_behind = first - 1;

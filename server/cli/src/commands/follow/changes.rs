@@ -45,12 +45,14 @@ pub(super) async fn read_changes(
         found.retain(|path, _| !unread.contains(path));
         found.append(&mut batch);
         read.extend(unread.iter().cloned());
+
         // The ACL of a parent determines how its children can be created and deleted.
         let moved =
             unread.iter().filter(|path| found.contains_key(*path) != known.contains_key(*path));
         let parents = moved.map(|path| parent(path).to_owned());
         let mut next: BTreeSet<_> =
             parents.filter(|path| !read.contains(path) && !found.contains_key(path)).collect();
+
         // The watch may report the children of a final znode only when it is too late.
         unread.retain(|path| found.get(path).is_some_and(|found| is_final(access, found)));
         let exists = |path: &String| {

@@ -68,6 +68,8 @@ impl MirrorTarget {
                 return Err(failure_at(path, reason));
             }
         }
+
+        // The checks have accepted what was read, so it replaces the record of our writes.
         self.known =
             persistent().map(|(path, found)| (path.clone(), found.znode.clone())).collect();
         self.unconfirmed = Plan::default();
@@ -98,6 +100,8 @@ impl MirrorTarget {
         let size = |path: &String| Some((path.clone(), self.known.get(path)?.size()));
         let paths: Vec<_> = changed.keys().chain(deleted).filter_map(size).collect();
         let found = read_paths(&self.client, &paths, None).await?;
+
+        // Expired znodes are forgotten first, or `verify` would blame another client for them.
         self.forget_expired(paths.iter().map(|(path, _)| path), &changed, &found);
         self.verify(paths.iter().map(|(path, _)| path), &found)?;
         self.write(changed, deleted, &found).await.map(drop)
@@ -133,6 +137,9 @@ impl MirrorTarget {
         found: &FoundTree,
     ) -> Result<bool, Failure> {
         use ErrorCode::{BadVersion, NoNode, NodeExists, NotEmpty};
+
+        // The plan is stored before it is applied. If a signal or a lost connection interrupts it,
+        // `verify` needs it to distinguish our writes from another client's.
         self.unconfirmed = Plan::new(&self.client, &self.access, &source, found, deleted)?;
         match self.unconfirmed.apply(&self.client, &mut self.access).await {
             // The znode may have expired. The caller compares both trees again.
@@ -152,6 +159,7 @@ impl MirrorTarget {
             }
             applied => applied?,
         }
+
         for path in deleted {
             self.known.remove(path);
             self.inherited.remove(path);

@@ -171,9 +171,11 @@ pub(super) async fn watch(arguments: &Watch) -> Result<u8, Failure> {
                 format!("{} {}\n", kind(event), text::line(&event.path))
             }
         };
+
         while let Some(first) = watch.next().await {
             let ready = std::iter::once(first).chain(std::iter::from_fn(|| watch.try_next()));
             let mut events: Vec<_> = ready.take(EVENTS_PER_WRITE).collect();
+            // The changes before an overflow are delivered before the command fails.
             let overflow = events.pop_if(|event| event.is_overflow());
             if !command.is_empty() {
                 for event in &events {
