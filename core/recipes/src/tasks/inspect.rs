@@ -119,7 +119,7 @@ impl<'a> Inspector<'a> {
         let mut created = Stat::default();
         for path in [root].into_iter().chain(parents.iter().map(String::as_str)) {
             let Some(StoredZnode { stat, .. }) = tree.get(path)? else {
-                let message = format!("{root} is not a task queue: {path} does not exist");
+                let message = format!("{root} is not a job queue: {path} does not exist");
                 return Err(Error::new(ErrorCode::NoNode, message));
             };
             if stat.czxid > created.czxid {

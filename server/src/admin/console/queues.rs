@@ -165,7 +165,7 @@ fn chart_range(query: &Query) -> Result<ChartRange, HttpError> {
 
 fn parse_task_id(text: &str) -> Result<TaskId, HttpError> {
     TaskId::parse(text)
-        .ok_or_else(|| bad_request(format!("{text:?} is not a task ID such as t-0000000012")))
+        .ok_or_else(|| bad_request(format!("{text:?} is not a job ID such as t-0000000012")))
 }
 
 fn bad_request(message: String) -> HttpError {

@@ -5,7 +5,7 @@ import { plural } from "../format.js";
 import { Dialog } from "../parts.js";
 import { html, useState } from "../preact.js";
 import { jobLink } from "./place.js";
-import { inAppWords, UNFINISHED, UNSTARTED } from "./words.js";
+import { UNFINISHED, UNSTARTED } from "./words.js";
 
 /** The actions on jobs, with the states to which each applies. A `warning` must be confirmed. */
 export const JOB_ACTIONS = {
@@ -119,7 +119,7 @@ export function describeCounts(action, changed, skipped) {
 }
 
 export function Errors({ messages }) {
-  const shown = messages.slice(0, MAX_ERRORS_SHOWN).map(inAppWords);
+  const shown = messages.slice(0, MAX_ERRORS_SHOWN);
   if (messages.length > shown.length) {
     shown.push(`${plural(messages.length - shown.length, "more job")} could not be changed.`);
   }

@@ -8,7 +8,7 @@ import { html } from "../preact.js";
 import { actionsFor, JOB_ACTIONS, JobAction } from "./actions.js";
 import { Arguments, attempts, Data, fraction, ProgressBar, runTime } from "./data.js";
 import { jobLink, queueLink, Trail } from "./place.js";
-import { CAUSES, inAppWords, stateBadge, taskName, withAppWords } from "./words.js";
+import { CAUSES, inAppWords, stateBadge, taskName } from "./words.js";
 
 const NOT_KEPT =
   "Not kept. A result keeps the first 256 bytes of the payload only if the job belongs to a " +
@@ -141,7 +141,7 @@ export function Job({ path, id, result, handlers: { onResult } }) {
   const isLinked = () => job.has_inputs || job.dependents.length > 0 || job.state === "done";
   const controls = () => html`${stateBadge(job.job_state)}
     <div class="row">${isLinked() && workflow} ${actionsFor(job.job_state).map(button)}</div>`;
-  const content = html`<${Loaded} state=${withAppWords(state)} draw=${(it) => draw(it, path)} />`;
+  const content = html`<${Loaded} state=${state} draw=${(it) => draw(it, path)} />`;
   return html`<div class="title">
       <${Trail} path=${path} />
       <h1>${job?.function} <span class="id">${id}</span></h1>

@@ -45,9 +45,3 @@ export const inAppWords = (message) =>
   message.replace(PATTERN, (phrase) =>
     phrase.replace("task", "job").replace("function", "task").replace("dead letter", "failure"),
   );
-
-/** Rewords the error in a state that `useLive` has returned. */
-export const withAppWords = ({ error, ...state }) => ({
-  ...state,
-  error: error && { ...error, message: inAppWords(error.message) },
-});

@@ -9,7 +9,7 @@ import { ActionButton, perform, WriteButton } from "./actions.js";
 import { StateBar, StateTiles, total } from "./counts.js";
 import { argumentCell, attempts, detailCell } from "./data.js";
 import { jobLink, queueLink, Trail } from "./place.js";
-import { CAUSES, STATES, stateBadge, taskName, UNFINISHED, withAppWords } from "./words.js";
+import { CAUSES, STATES, stateBadge, taskName, UNFINISHED } from "./words.js";
 
 function RetryDialog({ path, workflow: { root, counts }, onResult, onClose }) {
   const { failed = 0, cancelled = 0 } = counts;
@@ -133,7 +133,7 @@ export function Workflow({ path, id, handlers: { onResult } }) {
       <h1>Workflow ${workflow?.root.function} <span class="id">${id}</span></h1>
       ${workflow && controls()}
     </div>
-    <${Loaded} state=${withAppWords(state)} draw=${(value) => draw(value, path)} />`;
+    <${Loaded} state=${state} draw=${(value) => draw(value, path)} />`;
 }
 
 /** Leads from any job to the page of its workflow, or offers a choice if it is in several. */
@@ -160,5 +160,5 @@ export function WorkflowSearch({ path, id }) {
   return html`<div class="title">
       <${Trail} path=${path} /><h1>Workflows that need <span class="id">${id}</span></h1>
     </div>
-    <${Loaded} state=${withAppWords(state)} draw=${table} />`;
+    <${Loaded} state=${state} draw=${table} />`;
 }

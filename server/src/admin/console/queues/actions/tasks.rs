@@ -35,9 +35,9 @@ fn report_retry(task: &TaskId, outcome: Result<RetryOutcome, Error>) -> TaskOutc
     match outcome.map_err(|error| http_error(&error))? {
         RetryOutcome::Revived => Ok(Some(task.clone())),
         RetryOutcome::Refused(reason) => {
-            Err((StatusCode::CONFLICT, format!("task {task} is not retried, because {reason}")))
+            Err((StatusCode::CONFLICT, format!("job {task} is not retried, because {reason}")))
         }
-        _ => Err((StatusCode::NOT_FOUND, format!("task {task} has no dead letter"))),
+        _ => Err((StatusCode::NOT_FOUND, format!("job {task} has no failure"))),
     }
 }
 
@@ -155,7 +155,7 @@ impl ActionRun<'_> {
         let report = |changed: Vec<Result<bool, Error>>, refusal: &str| -> Vec<TaskOutcome> {
             let outcomes = tasks.iter().zip(changed).map(|(task, changed)| match changed {
                 Ok(true) => Ok(None),
-                Ok(false) => Err((StatusCode::CONFLICT, format!("task {task} {refusal}"))),
+                Ok(false) => Err((StatusCode::CONFLICT, format!("job {task} {refusal}"))),
                 Err(error) => Err(http_error(&error)),
             });
             outcomes.collect()
@@ -185,7 +185,7 @@ impl ActionRun<'_> {
                 };
                 report(tasks.iter().map(outcome).collect(), "has already started")
             }
-            _ => report(queue.forget_many(tasks).await, "has no result or dead letter"),
+            _ => report(queue.forget_many(tasks).await, "has no result or failure"),
         };
         // If closing fails, the session expires.
         let _ = client.close().await;
