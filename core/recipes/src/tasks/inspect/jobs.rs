@@ -17,8 +17,8 @@ use crate::tasks::model::state::{JobState, STATES, Standing};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::{WaitReason, Workforce};
 use crate::tasks::operations::metrics::counts;
-use crate::tasks::operations::scan::{MAX_IN_FLIGHT, Place, RecordCursor};
-use crate::tasks::operations::status::{JobsByState, StateReader};
+use crate::tasks::operations::scan::{MAX_IN_FLIGHT, Place, Scan};
+use crate::tasks::operations::status::{StateCounts, StateReader};
 use crate::tasks::record::metadata::Metadata;
 use crate::tasks::record::needs::function_ability;
 use crate::tasks::record::{Cause, TaskId};
@@ -221,7 +221,7 @@ impl JobReader {
     /// Reads the listed jobs in order, until `wanted` of them have been selected.
     async fn read_selected(
         &self,
-        reader: &mut RecordCursor<'_>,
+        reader: &mut Scan<'_>,
         mut listed: &[(TaskId, Place)],
         selection: &JobSelection,
         wanted: usize,
@@ -250,7 +250,7 @@ impl JobReader {
     /// Returns the listed jobs that are selected, so that no other job's arguments are read.
     async fn preselect(
         &self,
-        scan: &mut RecordCursor<'_>,
+        scan: &mut Scan<'_>,
         listed: &[(TaskId, Place)],
         selection: &JobSelection,
     ) -> Result<Vec<(TaskId, Place)>, Error> {
@@ -274,7 +274,7 @@ impl JobReader {
         let paused = retry_on_disconnect(client, || client.exists(&layout.paused())).await?;
         let mut counts = self.0.count_unfinished(SAMPLE_BYTES).await?;
         self.0.count(TaskState::Dead, SAMPLE_BYTES, &mut counts).await?;
-        let JobsByState { mut states, is_estimate, .. } = counts;
+        let StateCounts { mut states, is_estimate, .. } = counts;
         states.insert(JobState::Done, totals.done);
         Ok(JobCounts { states, workers: totals.workers, is_paused: paused.is_some(), is_estimate })
     }
