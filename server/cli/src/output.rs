@@ -60,7 +60,7 @@ pub(crate) fn clear_screen() -> io::Result<()> {
 /// Prints `message` to standard error, prefixed with the program name.
 pub(crate) fn print_error(message: impl Display) {
     if is_json_log() {
-        drop(write_stderr(logging::json::error_line(&message).as_bytes()))
+        let _ = write_stderr(logging::json::error_line(&message).as_bytes());
     } else {
         print_diagnostic(&format!("pinfold: {message}\n"))
     }

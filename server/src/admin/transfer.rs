@@ -88,7 +88,7 @@ impl Transfer {
                 &format!("method not allowed; use {method}"),
             );
             let allowed = HeaderValue::from_str(method.as_str());
-            if let Some(value) = allowed {
+            if let Ok(value) = allowed {
                 response.headers_mut().insert(ALLOW, value);
             }
             return response;

@@ -200,7 +200,7 @@ fn format_details(details: &Value, queue: &[Contender]) -> String {
         };
         text += &format!("it is ephemeral and owned by session {session} ({client})\n");
     }
-    for entry in &queue {
+    for entry in queue {
         text += &format!("  {entry}\n");
     }
     text

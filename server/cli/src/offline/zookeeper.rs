@@ -168,6 +168,7 @@ pub(crate) fn export(
             transfer.data_dir.display()
         ));
     }
+
     let version_dir = directory.join(files::VERSION_DIR);
     // An interrupted export leaves only the temporary file, which this run replaces.
     let temporary = version_dir.join("snapshot.tmp");
@@ -182,6 +183,7 @@ pub(crate) fn export(
             version_dir.display()
         )));
     }
+
     let snapshot = state.snapshot();
     let digest = snapshot.zookeeper_digest();
     let path = version_dir.join(format!("snapshot.{:x}", state.last_zxid()));
@@ -190,6 +192,8 @@ pub(crate) fn export(
     let owner = resolve(&version_dir).metadata().ok().filter(names_server_user);
     create_ancestors(directory)?;
     restrict_export(&transfer.data_dir, directory, owner.as_ref());
+
+    // The snapshot gets its final name only once it is complete and synced.
     tracing::info!("writing the snapshot {}", path.display());
     let written = fs::create_dir_all(&version_dir).and_then(|()| {
         // A leftover file would keep its permissions.
@@ -204,9 +208,19 @@ pub(crate) fn export(
     });
     written.map_err(|error| error_at(&path, error))?;
     hand_over(directory, &created, owner.as_ref())?;
+
     for warning in requirements::warnings(&state) {
         warn(warning);
     }
+    print_export_summary(&state, &path, &format!("{digest:x}"), json)
+}
+
+fn print_export_summary(
+    state: &StateMachine,
+    path: &Path,
+    digest: &str,
+    json: bool,
+) -> Result<(), OfflineError> {
     let is_resumable =
         |(id, session): &(i64, &pinfold_state::Session)| session.password == password(*id);
     let sessions = state.sessions().len();
@@ -214,7 +228,6 @@ pub(crate) fn export(
     let znodes = state.node_count();
     let zxid = format!("{:#x}", state.last_zxid());
     let path = path.display();
-    let digest = format!("{digest:x}");
     if json {
         let summary = json!({
             "snapshot": path.to_string(), "znodes": znodes, "sessions": sessions,

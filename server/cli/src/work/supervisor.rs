@@ -142,7 +142,7 @@ impl<'a> Supervisor<'a> {
         let mut timer = std::pin::pin!(sleep_until(self.pool.wake_at()));
         let mut events = Vec::new();
         loop {
-            // The branches below only report events to the pool. Its decisions take effect here.
+            // The pool only queues its decisions on the events below. They take effect here.
             self.execute_commands();
             if self.pool.has_ended() {
                 self.publish_status();
@@ -626,10 +626,8 @@ impl<'a> Supervisor<'a> {
     /// Records the ending of a task, or returns the task to the queue if it never ran.
     fn settle(&mut self, task: Rc<Assignment>, ending: Option<(Ending, Duration)>) {
         let mut notes = self.notes.remove(&(task.task.clone(), task.token)).unwrap_or_default();
-        let Some(host) = self.connection.as_ref().map(|connection| Arc::clone(&connection.host))
-        else {
-            return;
-        };
+        let Some(connection) = &self.connection else { return };
+        let host = Arc::clone(&connection.host);
         let monitor = self.monitor.clone();
         self.writes.push(Box::pin(async move {
             let Some((ending, duration)) = ending else {

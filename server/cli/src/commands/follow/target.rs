@@ -203,14 +203,18 @@ fn difference(
         let is_ours = known.is_none() || writes.iter().any(|write| matches!(write, Delete(_)));
         return (!is_ours).then_some("deleted");
     };
-    let has_our_data = known.is_some_and(|known| known.data == actual.data)
-        || writes.iter().any(
-            |write| matches!(write, Create(data, _) | SetData(data, _) if *data == actual.data),
-        );
+    let sets_data = |write: &&ZnodeWrite| match write {
+        Create(data, _) | SetData(data, _) => *data == actual.data,
+        _ => false,
+    };
+    let sets_acl = |write: &&ZnodeWrite| match write {
+        Create(_, acl) | SetAcl(acl, _) => is_stored_as(acl, &actual.acl),
+        _ => false,
+    };
+    let has_our_data =
+        known.is_some_and(|known| known.data == actual.data) || writes.iter().any(sets_data);
     let has_our_acl = known.is_some_and(|known| is_same_acl(&known.acl, &actual.acl))
-        || writes.iter().any(
-            |write| matches!(write, Create(_, acl) | SetAcl(acl, _) if is_stored_as(acl, &actual.acl)),
-        );
+        || writes.iter().any(sets_acl);
     let change = if known.is_some() { "changed" } else { "created" };
     (!has_our_data || !has_our_acl).then_some(change)
 }

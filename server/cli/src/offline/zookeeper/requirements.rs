@@ -19,13 +19,14 @@ const REQUIREMENTS: [Requirement; 3] = [
     },
     Requirement {
         applies: |node| node.data_length() > DEFAULT_MAX_FRAME,
-        effect: "ZooKeeper may fail to load data of more than 1 MiB unless every server has a larger \
-                 -Djute.maxbuffer",
+        effect: "ZooKeeper may fail to load data of more than 1 MiB unless every server has a \
+                 larger -Djute.maxbuffer",
     },
     Requirement {
         applies: |node| node.creations < 0,
-        effect: "ZooKeeper cannot continue a sequence counter that has passed 2^31, and would issue \
-                 negative numbers; submit no tasks to such a queue there, and move it to a new root",
+        effect: "ZooKeeper cannot continue a sequence counter that has passed 2^31, and would \
+                 issue negative numbers; submit no tasks to such a queue there, and move it to a \
+                 new root",
     },
 ];
 

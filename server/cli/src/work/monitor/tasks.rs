@@ -45,8 +45,8 @@ impl TaskMetrics {
     /// Adds the tasks, unless there are too many. In that case, the first ones to run get series.
     pub(super) fn declare(&mut self, names: &[&String]) {
         if names.len() <= MAX_TASKS {
-            for warning in &names {
-                |name| self.series(name)(warning);
+            for name in names {
+                self.series(name);
             }
         }
     }

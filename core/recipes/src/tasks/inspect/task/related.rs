@@ -54,7 +54,9 @@ struct DependentSearch {
 impl Inspector<'_> {
     pub(in crate::tasks::inspect) fn relations(&self, task: &FoundTask) -> Relations {
         let links = &task.head.options.links;
-        let (done, pending) = (links.inputs().into_iter())
+        let (done, pending) = links
+            .inputs()
+            .into_iter()
             .partition::<Vec<_>, _>(|input| self.has_marker(&self.layout.result(&input.expand())));
         let dependents = self.dependents(&task.id);
         Relations {

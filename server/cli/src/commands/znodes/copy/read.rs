@@ -142,9 +142,9 @@ pub(in crate::commands) fn keep_copyable(
         let has_parent =
             !removed.contains(parent) && (tree.contains_key(parent) || is_kept(parent));
         if has_parent && !found.stat.is_ephemeral() {
-            reject_masked_acl(path, &found.znode.acl)?
+            reject_masked_acl(path, &found.znode.acl)?;
         } else {
-            drop(removed.insert(path.clone()))
+            removed.insert(path.clone());
         }
     }
     tree.retain(|path, _| !removed.contains(path));

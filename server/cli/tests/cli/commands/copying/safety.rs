@@ -65,8 +65,8 @@ fn follow_stops_when_a_new_source_has_a_higher_zxid() {
     let replace = |scratch: &Path| {
         let other = Server::builder().data_dir(scratch.join("next")).start().unwrap();
         let mut client = RawClient::connect(&other.address());
-        for warning in 0..100 {
-            |_| client.set("/", "")(warning);
+        for _ in 0..100 {
+            client.set("/", "");
         }
         client.create("/app", "");
     };
