@@ -32,6 +32,26 @@ const dir = project({
     app.task("exit", () => process.exit(3));
     app.task("late", () => void setTimeout(() => { throw new Error("late"); }, 50));
     app.task("spin", () => { currentTask().report("spinning"); for (;;); }, { exclusive: true });`,
+  "echo.cjs": `${HEAD} new App("/b").task("repeat", (text, count) => text.repeat(count));`,
+  "timers.cjs": `${HEAD} const app = new App("/b");
+    const { currentTask } = require("pinfold");
+    // The allowance of stacks grows with time, so a stopped clock makes the count exact.
+    const now = performance.now();
+    performance.now = () => now;
+    const { captureStackTrace } = Error;
+    let captures = 0;
+    Error.captureStackTrace = (target) => {
+      captures++;
+      captureStackTrace(target, Error.captureStackTrace);
+    };
+    function query(timeoutMs) { clearTimeout(setTimeout(() => {}, timeoutMs)); }
+    function callBank(ms) { return new Promise((resolve) => setTimeout(resolve, ms)); }
+    app.task("queries", (count, waitMs) => {
+      const before = captures;
+      for (let index = 0; index < count; index++) query(30_000 + index);
+      currentTask().report(captures - before);
+      return callBank(waitMs);
+    });`,
   "named.cjs": `${HEAD} new App("/a"); const b = new App("/b"); b${TASK} module.exports = { b };`,
   "default.cjs": `${HEAD} new App("/a"); module.exports = new App("/b"); module.exports${TASK}`,
   "later.cjs": `${HEAD} new App("/a");
@@ -174,6 +194,45 @@ test("a busy loop holds back no earlier result", async (t) => {
   socket.uncork();
   assert.deepEqual([(await next()).type, (await next()).progress], ["done", '"spinning"']);
 });
+
+test("frames that overfill the socket arrive whole and in order", async (t) => {
+  const { next, start } = startChild(t, "echo.cjs");
+  await next();
+  const counts = [300_000, 1, 300_000, 300_000, 1];
+  for (const [run, count] of counts.entries()) {
+    start(run, "repeat", { payload: JSON.stringify({ args: ["€", count] }), confirm: true });
+  }
+  const started = [];
+  for (let done = 0; done < counts.length; done++) {
+    let frame = await next();
+    for (; frame.type === "started"; frame = await next()) started.push(frame.run);
+    assert.ok(started.includes(frame.run));
+    assert.equal(frame.result, `"${"€".repeat(counts[frame.run])}"`);
+  }
+  assert.deepEqual(started, [...counts.keys()]);
+});
+
+for (const attempt of [1, 2]) {
+  test(`a time limit samples the stacks of frequent timers in attempt ${attempt}`, async (t) => {
+    const { socket, next, start } = startChild(t, "timers.cjs");
+    await next();
+    // The second run waits for a timer like those that have used up the task's allowance.
+    for (const [run, args] of [
+      [2_000, 600_000],
+      [0, 30_000],
+    ].entries()) {
+      start(run, "queries", {
+        payload: JSON.stringify({ args }),
+        attempt,
+        time_limit_ms: 3_600_000,
+      });
+      const captures = Number((await next()).progress);
+      assert.ok(captures < 200, `${captures} stacks were captured`);
+      socket.write(`{"type":"cancel","run":${run},"reason":"too slow","timed_out":true}\n`);
+      assert.match((await next()).trace, /^The handler's last .* at callBank/s);
+    }
+  });
+}
 
 test("output to a full pipe is not lost when the child exits", async () => {
   const stdio = ["ignore", "pipe", "inherit", "pipe"];

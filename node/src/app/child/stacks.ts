@@ -15,18 +15,26 @@ const MAX_OPERATIONS = 16;
 const MAX_FRAMES = 30;
 /**
  * A capture takes about 10 µs, so the process makes about one per millisecond. Each task has an
- * equal share for each type of operation, so that frequent operations do not hide rare ones, and
+ * equal share for each kind of operation, so that frequent operations do not hide rare ones, and
  * can save up this many captures.
  */
 const MAX_CAPTURE_BURST = 100;
-/** A timer of this length is always captured, because a handler that sets it is not busy. */
+/** A handler is likely to be waiting for a timer of this length when its time runs out. */
 const LONG_TIMER_MS = 100;
+/**
+ * How often each attempt may capture each kind of long timer without using its task's share. A
+ * handler that sleeps is then located in a busy process, but queries' timeouts are only sampled.
+ */
+const LONG_TIMER_INTERVAL_MS = LONG_TIMER_MS / 2;
 /** How long the watchdog may keep the deadline of a run that has ended. */
 const STALE_DEADLINE_MS = 100;
 const PACKAGE = dirname(dirname(__dirname));
 
 /** An object whose `stack` is only formatted when it is read. */
 type Capture = { stack?: string };
+
+/** The type of an operation, or for a long timer, the binary logarithm of its duration. */
+type Kind = string | number;
 
 /** An attempt that has a limit. Times are those of `performance.now()`. */
 interface Limited {
@@ -37,6 +45,8 @@ interface Limited {
   readonly operations: Capture[];
   /** Whether an operation after the last of them was not captured. */
   hasSkipped?: boolean;
+  /** The time at which each kind of long timer was last captured outside the task's share. */
+  longTimers?: Map<Kind, number>;
 }
 
 export class Stacks {
@@ -46,8 +56,9 @@ export class Stacks {
   #watchdog: Watchdog | undefined;
   #deadline = Infinity;
   #updatedAt = 0;
-  /** The time up to which each share of the captures is used, by type and task. */
-  readonly #capturedUntil = new Map<string, number>();
+  /** The time up to which each share of the captures is used, by task and kind. */
+  readonly #capturedUntil = new Map<string, Map<Kind, number>>();
+  #shareCount = 0;
 
   /** `report` receives the stack of each run that is overdue while the event loop is blocked. */
   constructor(currentRun: () => number | undefined, report: (run: number, trace: string) => void) {
@@ -94,10 +105,7 @@ export class Stacks {
       if (SKIPPED.has(type) || this.#runs.size === 0) return;
       const limited = this.#runs.get(this.#currentRun() ?? -1);
       if (!limited) return;
-      const isLong = type === "Timeout" && Object(resource)._idleTimeout >= LONG_TIMER_MS;
-      const { attempt, name } = limited.start;
-      // Retries are rare, and the last attempt provides the stack of a failed job.
-      limited.hasSkipped = !isLong && attempt === 1 && !this.#mayCapture(`${type} ${name}`);
+      limited.hasSkipped = !this.#mayCapture(limited, type, resource);
       if (limited.hasSkipped) return;
       if (limited.operations.push(capture()) > MAX_OPERATIONS) limited.operations.shift();
     };
@@ -116,11 +124,29 @@ export class Stacks {
     });
   }
 
-  #mayCapture(share: string): boolean {
-    const [now, until] = [performance.now(), this.#capturedUntil.get(share) ?? -Infinity];
+  #mayCapture(limited: Limited, type: string, resource: object): boolean {
+    const { attempt, name } = limited.start;
+    const now = performance.now();
+    const duration = type === "Timeout" ? (Object(resource)._idleTimeout ?? 0) : 0;
+    // Retries are rare, and the last attempt provides the stack of a failed job.
+    if (duration < LONG_TIMER_MS) return attempt > 1 || this.#useShare(name, type, now);
+    const kind = Math.floor(Math.log2(duration));
+    limited.longTimers ??= new Map();
+    const capturedAt = limited.longTimers.get(kind) ?? -Infinity;
+    if (now - capturedAt < LONG_TIMER_INTERVAL_MS) return this.#useShare(name, kind, now);
+    limited.longTimers.set(kind, now);
+    return true;
+  }
+
+  /** Takes one capture from a share. Returns `false` if the share is used up. */
+  #useShare(task: string, kind: Kind, now: number): boolean {
+    const shares = this.#capturedUntil.get(task) ?? new Map<Kind, number>();
+    const until = shares.get(kind) ?? -Infinity;
     if (until > now) return false;
-    const interval = this.#capturedUntil.size + 1;
-    this.#capturedUntil.set(share, Math.max(until, now - MAX_CAPTURE_BURST * interval) + interval);
+    if (!shares.has(kind)) this.#shareCount++;
+    const interval = this.#shareCount + 1;
+    shares.set(kind, Math.max(until, now - MAX_CAPTURE_BURST * interval) + interval);
+    this.#capturedUntil.set(task, shares);
     return true;
   }
 
