@@ -192,11 +192,14 @@ export class Inbox {
   /** The recipe events that the last queued microtask delivers, unless it has begun to run. */
   #events: EventBatch | undefined;
   /** The batches whose microtasks have not finished, in order. */
-  readonly #batches = new Set<EventBatch>();
+  readonly #batches: EventBatch[] = [];
   /** The recipes that have a loss in one of `#batches`. */
   readonly #lost = new Set<number>();
   /** The time until which handlers may start without yielding to the event loop. */
   #tasksUntil: bigint | undefined;
+  /** The batch that starts a handler, if the drain continues after it in the same turn. */
+  #drainsAfter: EventBatch | undefined;
+  readonly #resume = (): void => this.#drain();
   readonly #endTurn = (): void => {
     this.#inTurn = false;
     this.#native.endTurn();
@@ -407,7 +410,7 @@ export class Inbox {
         this.#drain();
       });
     }
-    if (now() < this.#tasksUntil) queueMicrotask(() => process.nextTick(() => this.#drain()));
+    if (now() < this.#tasksUntil) this.#drainsAfter = this.#events;
   }
 
   #dispatch(item: NativeItem): void {
@@ -519,20 +522,29 @@ export class Inbox {
     else if (LOSSES.has(kind)) this.#lost.add(recipe);
     // Consecutive events share a microtask, which keeps their order with all other items.
     if (!this.#events) {
-      const events: EventBatch = [];
-      this.#events = events;
-      this.#batches.add(events);
-      queueMicrotask(() => {
-        if (this.#events === events) this.#events = undefined;
-        for (let index = 0; index < events.length; index++) {
-          this.reportLosses();
-          deliverEntry(events, index);
-        }
-        this.#batches.delete(events);
-      });
+      this.#events = [];
+      this.#batches.push(this.#events);
+      queueMicrotask(this.#deliverBatch);
     }
     this.#events.push([sink, item]);
   }
+
+  /** Delivers the oldest batch. Each batch queues one call. */
+  readonly #deliverBatch = (): void => {
+    const events = this.#batches[0] as EventBatch;
+    if (this.#events === events) this.#events = undefined;
+    try {
+      for (let index = 0; index < events.length; index++) {
+        this.reportLosses();
+        deliverEntry(events, index);
+      }
+    } finally {
+      this.#batches.shift();
+    }
+    if (this.#drainsAfter !== events) return;
+    this.#drainsAfter = undefined;
+    process.nextTick(this.#resume);
+  };
 
   /**
    * Delivers every loss that has occurred, after the earlier events of its recipe. We call this

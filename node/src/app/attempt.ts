@@ -4,7 +4,7 @@
 import { inspect } from "node:util";
 import * as argument from "../argument";
 import { type Ending, endingOf, errorType, failed, isError } from "../recipes/tasks/failure";
-import { type Attempt, hasSeenAbort, runAs, type TaskAttempt } from "./current";
+import { type Attempt, TaskScope } from "./current";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
 import { checkOrigin } from "./job";
@@ -16,14 +16,26 @@ import { decodeCall, encodeValue, MAX_PAYLOAD_BYTES } from "./values";
 /** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
 export type AttemptOutcome = { readonly type: "done"; readonly result: string } | Ending;
 
-/** Decodes the payload, calls the handler and encodes its result. Never rejects. */
-export async function runAttempt(
+/** The outcome that returns a job to the queue without using an attempt. */
+export const GIVE_BACK: Ending = { type: "give_back" };
+
+/** The class that `await` uses. An application may have replaced the global `Promise`. */
+const NativePromise = (async () => {})().constructor as PromiseConstructor;
+
+/**
+ * Decodes the payload, calls the handler and encodes its result. Calls `finish` once, outside the
+ * task's context, and possibly before it returns.
+ *
+ * The outcome is not a promise, because with `AsyncLocalStorage`, each promise runs Node's hooks.
+ */
+export function runAttempt(
   definition: Definition,
   hooks: Hooks,
   payload: string,
   attempt: Attempt,
   publish: (progress: Buffer) => void,
-): Promise<AttemptOutcome> {
+  finish: (outcome: AttemptOutcome) => void,
+): void {
   let args: unknown[];
   try {
     args = decodeCall(definition.subject, payload, definition.conversions);
@@ -34,44 +46,85 @@ export async function runAttempt(
   } catch (error) {
     // Another worker may run a version of the task that fits, unless the payload is not JSON.
     const isJson = !(error instanceof Error && error.cause instanceof SyntaxError);
-    return isJson ? { ...fatal(error), declined: true } : fatal(error);
+    finish(isJson ? { ...fatal(error), declined: true } : fatal(error));
+    return;
   }
-  const { handler, retryOn } = definition;
-  let outcome: AttemptOutcome = { type: "give_back" };
-  let invalid: { readonly error: unknown } | undefined;
-  const hasMiddleware = hooks.middleware.length > 0;
-  const call = async (): Promise<unknown> => {
-    // A middleware may have waited, for example for a connection, until the attempt was over.
-    if (hasMiddleware) attempt.source.signal.throwIfAborted();
-    // A thenable, such as a query builder, starts its work in `then`, which needs the context too.
-    const result = await handler(...args);
-    // Middleware must see an invalid result as a failure, for example to roll a transaction back.
+  void new Call(definition, new TaskScope(attempt, args, publish)).run(hooks, finish);
+}
+
+/** One call of a handler. Its private methods run in the task's context. */
+class Call {
+  readonly #definition: Definition;
+  readonly #scope: TaskScope;
+  #outcome: AttemptOutcome = GIVE_BACK;
+  /** The failure of a handler whose result cannot be stored. */
+  #invalid: Ending | undefined;
+
+  constructor(definition: Definition, scope: TaskScope) {
+    this.#definition = definition;
+    this.#scope = scope;
+  }
+
+  async run(hooks: Hooks, finish: (outcome: AttemptOutcome) => void): Promise<void> {
+    const scope = this.#scope;
+    const { connection, retryOn, submitsOnce } = this.#definition;
+    let outcome: AttemptOutcome;
     try {
-      outcome = outcomeOf(definition, result);
+      if (submitsOnce || scope.attempt.submitOnce) {
+        await scope.run(() => withReceipts(scope.task, connection, () => this.#callInside(hooks)));
+      } else if (hooks.middleware.length > 0) {
+        await scope.run(() => this.#callInside(hooks));
+      } else {
+        const result = await scope.run(() => this.#callHandler());
+        const checked = scope.run(() => this.#accept(result));
+        if (checked !== undefined) await checked;
+      }
+      // A handler that has seen the abort may have left work undone.
+      outcome = scope.hasSeenAbort ? GIVE_BACK : this.#outcome;
     } catch (error) {
-      invalid = { error };
+      outcome = this.#invalid ?? failureOf(error, retryOn, scope.attempt);
+    }
+    finish(outcome);
+  }
+
+  /** Calls the handler inside the App's middleware, if there is any. */
+  #callInside(hooks: Hooks): Promise<unknown> {
+    const { attempt, task } = this.#scope;
+    return hooks.around(task, async () => {
+      // A middleware may have waited, for example for a connection, until the attempt was over.
+      if (hooks.middleware.length > 0) attempt.source.signal.throwIfAborted();
+      const result = await this.#callHandler();
+      // Middleware must see an invalid result as a failure, for example to roll a transaction back.
+      const checked = this.#accept(result);
+      if (checked !== undefined) await checked;
+      return result;
+    });
+  }
+
+  #callHandler(): Promise<unknown> {
+    const { handler } = this.#definition;
+    // A thenable, such as a query builder, starts its work in `then`, which needs the context too.
+    return NativePromise.resolve(handler(...this.#scope.args));
+  }
+
+  /** Records a result, or throws if it is invalid. Returns the check of a forwarded job. */
+  #accept(result: unknown): Promise<unknown> | undefined {
+    try {
+      this.#outcome = outcomeOf(this.#definition, result);
+    } catch (error) {
+      this.#invalid = fatal(error);
       throw error;
     }
-    if (outcome.type === "forward") await sourceOf(result)?.job.checkTask(undefined);
-    return result;
-  };
-  const run = hasMiddleware ? (task: TaskAttempt) => hooks.around(task, call) : call;
-  const runOnce = (task: TaskAttempt): Promise<unknown> =>
-    withReceipts(task, definition.connection, () => run(task));
-  try {
-    let current: TaskAttempt | undefined;
-    await runAs(attempt, args, publish, (task) => {
-      current = task;
-      return definition.submitsOnce || attempt.submitOnce ? runOnce(task) : run(task);
-    });
-    // A handler that has seen the abort may have left work undone.
-    return current && hasSeenAbort(current) ? { type: "give_back" } : outcome;
-  } catch (error) {
-    if (invalid) return fatal(invalid.error);
-    // The reason for an abort decides, not the error with which the handler stops.
-    if (!retryOn || attempt.source.signal.aborted) return endingOf(error, describeThrown);
-    return endingOf(error, describeThrown, (thrown) => findUnlisted(retryOn, thrown));
+    if (this.#outcome.type !== "forward") return undefined;
+    return sourceOf(result)?.job.checkTask(undefined);
   }
+}
+
+/** Returns the outcome of a handler or a middleware that has thrown `error`. */
+function failureOf(error: unknown, retryOn: Definition["retryOn"], { source }: Attempt): Ending {
+  // The reason for an abort decides, not the error with which the handler stops.
+  if (!retryOn || source.signal.aborted) return endingOf(error, describeThrown);
+  return endingOf(error, describeThrown, (thrown) => findUnlisted(retryOn, thrown));
 }
 
 /** Returns the outcome of a handler that has returned `result`. Throws if that is invalid. */

@@ -95,40 +95,71 @@ export function withDetails(
   };
 }
 
-const storage = new AsyncLocalStorage<TaskAttempt>();
+const storage = new AsyncLocalStorage<TaskScope>();
 
 /** Returns the attempt that the calling code belongs to. Throws outside of a task. */
 export function currentTask(): TaskAttempt {
-  const task = storage.getStore();
+  const task = currentTaskOrNull();
   if (task) return task;
   throw new PinfoldError("INVALID_STATE", "currentTask() was called outside of a task");
 }
 
 /** Returns the attempt that the calling code belongs to, or null outside of a task. */
 export function currentTaskOrNull(): TaskAttempt | null {
-  return storage.getStore() ?? null;
+  return storage.getStore()?.task ?? null;
 }
 
-/** @internal Calls `handler` with `attempt` as the current task. `publish` receives its reports. */
-export function runAs<Result>(
-  attempt: Attempt,
-  args: readonly unknown[],
-  publish: (progress: Buffer) => void,
-  handler: (task: TaskAttempt) => Result,
-): Result {
-  const report = (progress: unknown): Promise<void> => {
-    const subject = `the progress of task ${JSON.stringify(attempt.name)}`;
+/** @internal The context in which the application's code runs during an attempt. */
+export class TaskScope {
+  readonly attempt: Attempt;
+  readonly args: readonly unknown[];
+  readonly #publish: (progress: Buffer) => void;
+  #task: TaskAttempt | undefined;
+  #signal: AbortSignal | undefined;
+
+  /** `publish` receives the attempt's progress reports. */
+  constructor(attempt: Attempt, args: readonly unknown[], publish: (progress: Buffer) => void) {
+    this.attempt = attempt;
+    this.args = args;
+    this.#publish = publish;
+  }
+
+  /** The current task. It is created on first use, because many handlers never ask for it. */
+  get task(): TaskAttempt {
+    this.#task ??= new Running(this);
+    return this.#task;
+  }
+
+  /** The signal that the application sees. */
+  get signal(): AbortSignal {
+    this.#signal ??= abortingIn(this, this.attempt.source.signal);
+    return this.#signal;
+  }
+
+  /**
+   * Whether the application may have reacted to an abort. Nothing shows what a signal was used for,
+   * so having read it is enough.
+   */
+  get hasSeenAbort(): boolean {
+    return this.#signal?.aborted === true;
+  }
+
+  /** Calls `callback` with this attempt as the current task. */
+  run<Result>(callback: () => Result): Result {
+    return storage.run(this, callback);
+  }
+
+  report(progress: unknown): Promise<void> {
+    const subject = `the progress of task ${JSON.stringify(this.attempt.name)}`;
     const data = Buffer.from(encodeValue(subject, progress));
     if (data.length > MAX_PROGRESS_BYTES) {
       throw argument.invalid(
         `${subject} has ${data.length} bytes, the limit is ${MAX_PROGRESS_BYTES}`,
       );
     }
-    publish(data);
+    this.#publish(data);
     return nextTurn();
-  };
-  const task = new Running(attempt, args, report);
-  return storage.run(task, handler, task);
+  }
 }
 
 /** The current task. Its members are own properties, so that it can be spread, except `args`. */
@@ -137,8 +168,7 @@ class Running implements TaskAttempt {
   static readonly #SIGNAL: PropertyDescriptor = {
     enumerable: true,
     get(this: Running): AbortSignal {
-      this.#signal ??= abortingIn(this, this.#source.signal);
-      return this.#signal;
+      return this.#scope.signal;
     },
   };
 
@@ -152,11 +182,11 @@ class Running implements TaskAttempt {
   readonly submittedAtMs: number;
   readonly report: CurrentTask["report"];
   declare readonly signal: AbortSignal;
-  readonly #args: readonly unknown[];
-  readonly #source: Attempt["source"];
-  #signal: AbortSignal | undefined;
+  readonly #scope: TaskScope;
 
-  constructor(attempt: Attempt, args: readonly unknown[], report: CurrentTask["report"]) {
+  constructor(scope: TaskScope) {
+    const { attempt } = scope;
+    const report = (progress: unknown): Promise<void> => scope.report(progress);
     this.id = attempt.id;
     this.name = attempt.name;
     this.attempt = attempt.attempt;
@@ -166,41 +196,30 @@ class Running implements TaskAttempt {
     this.isLastAttempt = attempt.attempt >= attempt.maxAttempts;
     this.submittedAtMs = attempt.submittedAtMs;
     this.report = report;
-    this.#args = args;
-    this.#source = attempt.source;
+    this.#scope = scope;
     Object.defineProperty(this, "signal", Running.#SIGNAL);
   }
 
   get args(): readonly unknown[] {
-    return Object.freeze(this.#args);
-  }
-
-  static hasSeenAbort(task: TaskAttempt): boolean {
-    return #signal in task && task.#signal?.aborted === true;
+    return Object.freeze(this.#scope.args);
   }
 
   static privateSignal(task: TaskAttempt): AbortSignal {
-    return #source in task ? task.#source.signal : task.signal;
+    return #scope in task ? task.#scope.attempt.source.signal : task.signal;
   }
 }
-
-/**
- * @internal Whether the application may have reacted to the abort of `task`. Nothing shows what a
- * signal was used for, so having read it is enough.
- */
-export const hasSeenAbort = Running.hasSeenAbort;
 
 /** @internal Returns the signal for code that does not pass an abort on to the handler. */
 export const privateSignal = Running.privateSignal;
 
 /**
- * Returns a signal that follows `source`, and whose listeners have `task` as their current task.
+ * Returns a signal that follows `source`, and whose listeners run in `scope`.
  * Node calls a listener in the context of the code that aborts the signal.
  */
-function abortingIn(task: TaskAttempt, source: AbortSignal): AbortSignal {
+function abortingIn(scope: TaskScope, source: AbortSignal): AbortSignal {
   if (source.aborted) return source;
   const follower = new AbortController();
-  source.addEventListener("abort", () => storage.run(task, () => follower.abort(source.reason)));
+  source.addEventListener("abort", () => scope.run(() => follower.abort(source.reason)));
   return follower.signal;
 }
 
@@ -216,12 +235,8 @@ export function runDirectly<Result>(
   if (storage.getStore()) return handler();
   const source = new AbortController();
   const details = { metadata: {}, maxAttempts: 1, submittedAtMs: Date.now() };
-  return runAs(
-    { id: "", name, attempt: 1, token: 0n, source, ...details },
-    args,
-    () => {},
-    handler,
-  );
+  const attempt = { id: "", name, attempt: 1, token: 0n, source, ...details };
+  return new TaskScope(attempt, args, () => {}).run(handler);
 }
 
 let turn: Promise<void> | undefined;

@@ -7,7 +7,7 @@ import { type NativeError, type NativeMemoryQueue, type NativeValue, native } fr
 import { readValue } from "../reader";
 import { settleArguments } from "../recipes/tasks/failure";
 import type { App } from "./app";
-import { runAttempt } from "./attempt";
+import { type AttemptOutcome, runAttempt } from "./attempt";
 import type { Endpoint } from "./connection";
 import { withDetails } from "./current";
 import { checkId, Job } from "./job";
@@ -193,7 +193,9 @@ export class TestQueue implements Endpoint {
     const publish = (progress: Buffer): void => report("worker_progress", progress, token);
     const context = withDetails({ id, name, attempt, token, source }, details);
     this.#running.set(id, source);
-    const outcome = await runAttempt(definition, hooks, String(payload), context, publish);
+    const outcome = await new Promise<AttemptOutcome>((resolve) =>
+      runAttempt(definition, hooks, String(payload), context, publish, resolve),
+    );
     if (this.#running.get(id) === source) this.#running.delete(id);
     if (outcome.type === "done") {
       report("worker_complete", Buffer.from(outcome.result), token);

@@ -44,6 +44,9 @@ const REMEDIES: Readonly<Record<string, string>> = {
 /** Matches a string or a number in JSON text. */
 const LITERAL = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
+/** Matches what JSON may escape: a quote, a backslash, a control character or a surrogate. */
+const ESCAPED = /[^ !#-[\]-\ud7ff\ue000-\uffff]/;
+
 /** Returns `value` as JSON text. `undefined` becomes null. `subject` names the value in errors. */
 export function encodeValue(subject: string, value: unknown, conversions = NO_CONVERSIONS): string {
   const writer = { ancestors: [], conversions, inputs: undefined, isArgument: false };
@@ -146,6 +149,9 @@ function isPlainObject(value: unknown): value is Record<string, unknown> {
 
 /** Returns `value` as JSON text, or the first part of it that cannot be represented. */
 function write(value: unknown, writer: Writer): string | Mismatch {
+  // The most common values do not need `JSON.stringify`, which is slow to call.
+  if (value === null) return "null";
+  if (typeof value === "string" && !ESCAPED.test(value)) return `"${value}"`;
   const { ancestors, inputs } = writer;
   const source = sourceOf(value);
   if (source) {
@@ -158,7 +164,7 @@ function write(value: unknown, writer: Writer): string | Mismatch {
   }
   if (ancestors.includes(value)) return { path: "", problem: "a circular reference" };
   const problem = describeProblem(value) ?? describeLoss(value, writer);
-  if (!problem && (typeof value !== "object" || value === null)) {
+  if (!problem && typeof value !== "object") {
     return Object.is(value, -0) ? "-0.0" : JSON.stringify(value);
   }
   ancestors.push(value);

@@ -2,10 +2,9 @@
 
 import type { Client } from "../client";
 import { runUntilSignal } from "../host/signals";
-import { EndingError } from "../recipes/tasks/failure";
 import { type AttemptFunction, Worker } from "../recipes/tasks/worker";
 import { runAttempt } from "./attempt";
-import { withDetails } from "./current";
+import { type Details, withDetails } from "./current";
 import type { Definition } from "./definition";
 import { type Hooks, stopper } from "./hooks";
 import type { Database } from "./outbox/outbox";
@@ -77,13 +76,23 @@ function register(
 }
 
 function asFunction(definition: Definition, hooks: Hooks): AttemptFunction {
-  return (source) => {
+  return (source, finish) => {
     const { task: id, item: name, attempt, token, payload } = source.event;
-    const context = withDetails({ id, name, attempt, token, source }, JSON.parse(source.details));
+    const context = withDetails({ id, name, attempt, token, source }, parseDetails(source.details));
     const publish = (progress: Buffer): void => void source.progress(progress);
-    return runAttempt(definition, hooks, payload.toString(), context, publish).then((outcome) => {
-      if (outcome.type === "done") return outcome.result;
-      throw new EndingError(outcome);
-    });
+    runAttempt(definition, hooks, payload.toString(), context, publish, (outcome) =>
+      finish(outcome.type === "done" ? Buffer.from(outcome.result) : outcome),
+    );
   };
+}
+
+let lastParsed: { readonly text: string; readonly details: Details } | undefined;
+
+/** Parses the details of an attempt. Jobs that were submitted together mostly have equal ones. */
+function parseDetails(text: string): Details {
+  if (lastParsed?.text === text) return lastParsed.details;
+  const details: Details = JSON.parse(text);
+  // A handler can modify its metadata, so attempts must not share it.
+  if (!details.metadata) lastParsed = { text, details };
+  return details;
 }

@@ -1,11 +1,15 @@
 // The socket between a child and `pinfold work`. Each frame is one line of JSON.
 
+import * as fs from "node:fs";
 import { Socket } from "node:net";
 import type { Details } from "../current";
 import type { Query } from "../outbox/outbox";
 
 /** Node marks inherited descriptors close-on-exec when it starts, so subprocesses do not get it. */
 const DESCRIPTOR = 3;
+
+// Read once, because the application may instrument or replace the functions of `node:fs`.
+const { writeSync } = fs;
 
 export interface StartFrame extends Details {
   readonly type: "start";
@@ -77,6 +81,16 @@ export class Channel {
     this.#output += `${JSON.stringify(frame)}\n`;
   }
 
+  /** Queues a `started` frame. For the frames of every job, a template is faster than `queue`. */
+  queueStarted(run: number): void {
+    this.#output += `{"type":"started","run":${run}}\n`;
+  }
+
+  /** Queues a `done` frame. */
+  queueDone(run: number, result: string): void {
+    this.#output += `{"type":"done","run":${run},"result":${JSON.stringify(result)}}\n`;
+  }
+
   /**
    * Writes the queued frames. Unless the socket's buffer is full, the write happens during the
    * call, so the frames arrive even if the event loop is blocked afterwards. Otherwise, it
@@ -84,18 +98,37 @@ export class Channel {
    */
   flush(): Promise<void> | undefined {
     if (this.#output === "") return undefined;
-    let onWritten: (() => void) | undefined;
-    this.#socket.write(this.#output, () => onWritten?.());
+    const output = this.#output;
     this.#output = "";
+    const written = this.#tryWrite(output);
+    if (written === Buffer.byteLength(output)) return undefined;
+    let onWritten: (() => void) | undefined;
+    this.#socket.write(Buffer.from(output).subarray(written), () => onWritten?.());
     if (this.#socket.writableLength === 0) return undefined;
     return new Promise((resolve) => (onWritten = resolve));
+  }
+
+  /** Writes as many bytes as fit without the overhead of the stream, and returns their number. */
+  #tryWrite(output: string): number {
+    // The stream's bytes must leave first. Once it has closed, the descriptor may be another file.
+    if (this.#socket.writableLength > 0 || !this.#socket.writable) return 0;
+    try {
+      return writeSync(DESCRIPTOR, output);
+    } catch {
+      // The stream waits if the socket is full, and closes it after any other error.
+      return 0;
+    }
   }
 }
 
 function parseFrame(line: string): IncomingFrame {
   const frame = JSON.parse(line);
-  // A token has 64 bits, which `JSON.parse` would round. The pattern cannot match inside a string,
-  // where quotes are escaped.
-  if (frame.type === "start") frame.token = BigInt(/"token":\s*(-?\d+)/.exec(line)?.[1] ?? 0);
+  if (frame.type !== "start") return frame;
+  // A token has 64 bits, which `JSON.parse` may have rounded. The pattern cannot match inside a
+  // string, where quotes are escaped.
+  const token = Number.isSafeInteger(frame.token)
+    ? frame.token
+    : /"token":\s*(-?\d+)/.exec(line)?.[1];
+  frame.token = BigInt(token ?? 0);
   return frame;
 }

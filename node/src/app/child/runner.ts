@@ -6,7 +6,7 @@ import { setImmediate } from "../../host/timers";
 import { native } from "../../native";
 import { endingOf, failed } from "../../recipes/tasks/failure";
 import { ProgressReports } from "../../recipes/tasks/progress";
-import { type AttemptOutcome, describeThrown, runAttempt } from "../attempt";
+import { type AttemptOutcome, describeThrown, GIVE_BACK, runAttempt } from "../attempt";
 import { withDetails } from "../current";
 import type { Definition } from "../definition";
 import type { Hooks } from "../hooks";
@@ -151,18 +151,39 @@ export class Runner {
     // A cancellation may have arrived, so the last of these turns schedules one after the poll.
     const run = hasRoom && now < this.#pollAt ? this.#waiting.shift() : undefined;
     if (hasRoom && this.#waiting.length > 0 && this.#turns === 0) this.#scheduleTurn();
-    if (run) void this.#origin.run(run, () => this.#run(run));
+    if (run) this.#origin.run(run, () => this.#start(run, now));
     void this.#channel.flush();
   };
 
   /** Whether the handler of a run may still be called. */
-  #mayCall({ start: { deadline_ms: deadline }, isAborted }: Run): boolean {
+  #mayCall({ start: { deadline_ms: deadline }, isAborted }: Run, now: number): boolean {
     if (isAborted || this.#isBroken) return false;
-    return deadline === undefined || (!this.#isRetiring && native.monotonicMs() < deadline);
+    return deadline === undefined || (!this.#isRetiring && now < deadline);
   }
 
-  async #run(run: Run): Promise<void> {
-    const { run: number, id, name, payload, attempt, token, confirm } = run.start;
+  #start(run: Run, now: number): void {
+    const { run: number, name, confirm } = run.start;
+    const definition = this.#definitions.get(name);
+    if (!definition) {
+      this.#finish(run, failed(`the App has no task named ${JSON.stringify(name)}`, true));
+    } else if (this.#mayCall(run, now)) {
+      if (confirm) this.#channel.queueStarted(number);
+      // If the socket is full, a handler that blocks the event loop would hold back these frames.
+      const written = this.#channel.flush();
+      if (written === undefined) this.#call(run, definition);
+      else void written.then(() => this.#call(run, definition));
+    } else {
+      this.#finish(run, GIVE_BACK);
+    }
+  }
+
+  #call(run: Run, definition: Definition): void {
+    // The supervisor takes the task back unless it sees `started` once the deadline has passed.
+    if (!this.#mayCall(run, native.monotonicMs())) {
+      this.#finish(run, GIVE_BACK);
+      return;
+    }
+    const { run: number, id, name, payload, attempt, token } = run.start;
     let reports: ProgressReports | undefined;
     const publish = (data: Buffer): void => {
       reports ??= new ProgressReports(async (report) => {
@@ -172,23 +193,14 @@ export class Runner {
       this.#stacks.onProgress(number);
       void reports.add(data);
     };
-    const definition = this.#definitions.get(name);
-    let outcome: AttemptOutcome = { type: "give_back" };
-    if (!definition) {
-      outcome = failed(`the App has no task named ${JSON.stringify(name)}`, true);
-    } else if (this.#mayCall(run)) {
-      if (confirm) this.#channel.queue({ type: "started", run: number });
-      // If the socket is full, a handler that blocks the event loop would hold back these frames.
-      const written = this.#channel.flush();
-      if (written !== undefined) await written;
-      // The supervisor takes the task back unless it sees `started` once the deadline has passed.
-      if (this.#mayCall(run)) {
-        this.#stacks.add(run.start);
-        const context = withDetails({ id, name, attempt, token, source: run.abort }, run.start);
-        outcome = await runAttempt(definition, this.#hooks, payload, context, publish);
-        this.#stacks.delete(number);
-      }
-    }
+    const finish = (outcome: AttemptOutcome): void => this.#finish(run, outcome);
+    this.#stacks.add(run.start);
+    const context = withDetails({ id, name, attempt, token, source: run.abort }, run.start);
+    runAttempt(definition, this.#hooks, payload, context, publish, finish);
+  }
+
+  #finish(run: Run, outcome: AttemptOutcome): void {
+    this.#stacks.delete(run.start.run);
     this.#finished.push([run, outcome]);
     if (this.#turns === 0) this.#scheduleTurn();
   }
@@ -198,7 +210,9 @@ export class Runner {
     for (const [{ start, hasFailed }, outcome] of this.#finished.splice(0)) {
       this.#open.delete(start.run);
       // The supervisor already has the outcome of a failed attempt, and only waits for its end.
-      this.#channel.queue({ run: start.run, ...(hasFailed ? { type: "give_back" } : outcome) });
+      if (hasFailed) this.#channel.queue({ run: start.run, ...GIVE_BACK });
+      else if (outcome.type === "done") this.#channel.queueDone(start.run, outcome.result);
+      else this.#channel.queue({ run: start.run, ...outcome });
     }
   }
 

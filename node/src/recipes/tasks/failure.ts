@@ -60,16 +60,6 @@ export interface Ending {
   readonly declined?: boolean;
 }
 
-/** @internal Thrown by a handler that has already described its ending. */
-export class EndingError extends Error {
-  readonly ending: Ending;
-
-  constructor(ending: Ending) {
-    super(ending.reason);
-    this.ending = ending;
-  }
-}
-
 /**
  * @internal Returns the ending for any thrown value. `describe` gives its reason, and
  * `findUnlisted` the errors in it for which the task's `retryOn` allows no further attempt.
@@ -80,7 +70,6 @@ export function endingOf(
   findUnlisted?: (thrown: unknown) => readonly unknown[],
 ): Ending {
   try {
-    if (thrown instanceof EndingError) return thrown.ending;
     const unlisted = findUnlisted?.(thrown) ?? [];
     const cause = decisive(thrown, unlisted);
     if (cause instanceof GiveBackError) return { type: "give_back" };

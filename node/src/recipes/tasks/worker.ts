@@ -11,7 +11,7 @@ import { end, isOver } from "../followed";
 import type { WaitOptions } from "../hold";
 import { Recipe } from "../recipe";
 import { currentTask, refuseOwnEnd } from "./context";
-import { endingOf, failureReason, once, settleArguments } from "./failure";
+import { type Ending, endingOf, failureReason, once, settleArguments } from "./failure";
 import { ProgressReports } from "./progress";
 import { Running } from "./running";
 
@@ -90,8 +90,11 @@ export type TaskFunction = (assignment: Assignment) => unknown;
 /** A function for each name that tasks are submitted with; `""` is for those without one. */
 export type TaskFunctions = Readonly<Record<string, TaskFunction>>;
 
-/** @internal Runs an attempt like a `TaskFunction`, but without the cost of an `Assignment`. */
-export type AttemptFunction = (running: Running) => unknown;
+/** @internal Runs an attempt, and calls `finish` once with its result or ending. Never throws. */
+export type AttemptFunction = (
+  running: Running,
+  finish: (outcome: Buffer | Ending) => void,
+) => void;
 
 const START: argument.Names<WorkerOptions> = { id: 1, capacity: 1, abilities: 1, signal: 1 };
 
@@ -318,28 +321,37 @@ export class Worker extends Recipe {
       worker: this.id,
       isAssigned: () => this.#running.get(task) === running,
     };
-    void currentTask.run(context, () => this.#attempt(running));
+    const attempt = this.#functions.get(event.item) ?? toAttemptFunction(() => {});
+    currentTask.run(context, attempt, running, (outcome: Buffer | Ending) =>
+      this.#finish(running, outcome),
+    );
   }
 
-  async #attempt(running: Running): Promise<void> {
-    const { task, token, item: name } = running.event;
-    let report: Promise<void> | undefined;
-    try {
-      const answer = await this.#functions.get(name)?.(running);
-      const result = once(() => written("the result", answer ?? ""));
+  #finish(running: Running, outcome: Buffer | Ending): void {
+    const { task, token } = running.event;
+    if (!Buffer.isBuffer(outcome)) {
+      void this.#commit(running, "worker_settle", [token, ...settleArguments(outcome)]);
+    } else if (running.hasSignal) {
       // The reply only serves to abort the signal if the commit fails.
-      if (running.hasSignal) report = this.#tell("worker_complete", task, () => [result, token]);
-      else this.#inbox.native.completeTask(this.#recipe, task, token, result);
-    } catch (error) {
-      const ending = endingOf(error, failureReason);
-      report = this.#tell("worker_settle", task, () => [token, ...settleArguments(ending)]);
+      void this.#commit(running, "worker_complete", [outcome, token]);
+    } else {
+      this.#inbox.native.completeTask(this.#recipe, task, token, outcome);
+      this.#forget(running);
     }
+  }
+
+  async #commit(running: Running, operation: string, args: unknown[]): Promise<void> {
     try {
-      if (report !== undefined) await report;
+      await this.#tell(operation, running.event.task, () => args);
     } catch (error) {
       // Not committed: the task is done again by the worker that it is given to.
       running.abort(error);
     }
+    this.#forget(running);
+  }
+
+  #forget(running: Running): void {
+    const { task } = running.event;
     if (this.#running.get(task) === running) this.#running.delete(task);
   }
 
@@ -379,7 +391,18 @@ function byName(given: TaskFunction | TaskFunctions): ReadonlyMap<string, Attemp
   if (named.length === 0 || named.some(([, one]) => typeof one !== "function")) {
     throw argument.invalid("handler must be a function, or an object of functions by name");
   }
-  return new Map(named.map(([name, one]) => [name, (running) => one(running.toAssignment())]));
+  return new Map(named.map(([name, one]) => [name, toAttemptFunction(one)]));
+}
+
+function toAttemptFunction(handler: TaskFunction): AttemptFunction {
+  return async (running, finish) => {
+    try {
+      const answer = await handler(running.toAssignment());
+      finish(once(() => written("the result", answer ?? "")));
+    } catch (error) {
+      finish(endingOf(error, failureReason));
+    }
+  };
 }
 
 /** Texts and bytes as they are, anything else as JSON. */
