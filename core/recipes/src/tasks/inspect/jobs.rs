@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures::future::join;
+use futures::future::{join, try_join3};
 use pinfold_client::Error;
 use serde::Serialize;
 
@@ -270,9 +270,13 @@ impl JobReader {
     pub async fn counts(self) -> Result<JobCounts, Error> {
         let client = &self.0.client.clone();
         let layout = &self.0.layout.clone();
-        let totals = retry_on_disconnect(client, || counts(client, layout)).await?;
-        let paused = retry_on_disconnect(client, || client.exists(&layout.paused())).await?;
-        let mut counts = self.0.count_unfinished(SAMPLE_BYTES).await?;
+        let (totals, paused, mut counts) = try_join3(
+            retry_on_disconnect(client, || counts(client, layout)),
+            retry_on_disconnect(client, || client.exists(&layout.paused())),
+            self.0.count_unfinished(SAMPLE_BYTES),
+        )
+        .await?;
+        // The dead letters come last, so that a job that fails meanwhile is not missed.
         self.0.count(TaskState::Dead, SAMPLE_BYTES, &mut counts).await?;
         let StateCounts { mut states, is_estimate, .. } = counts;
         states.insert(JobState::Done, totals.done);
