@@ -12,8 +12,8 @@ use pinfold_proto::records::{
     GetChildren2Response, GetEphemeralsResponse, RequestHeader, StatResponse, WhoAmIResponse,
 };
 use pinfold_proto::{
-    CreateMode, DecodeError, ErrorCode, MultiOpResult, MultiResponse, OpCode, Stat, WatcherEvent,
-    WatcherType, frame, jute,
+    CreateMode, DecodeError, ErrorCode, MultiOpResult, MultiResponse, OpCode, Stat, WatcherType,
+    frame, jute,
 };
 
 use crate::hosts::{self, to_caller, to_server, to_server_create};
@@ -245,9 +245,16 @@ pub(crate) fn encode_with_data(
     }
 }
 
+/// A [`pinfold_proto::WatcherEvent`] that borrows its path.
+pub(crate) struct Event<'a> {
+    pub(crate) kind: i32,
+    pub(crate) path: &'a str,
+}
+
 /// Decodes a watch event, and the data of the created node if the server has appended it.
-pub(crate) fn decode_event(body: &Bytes) -> Result<(WatcherEvent, Option<NodeData>), DecodeError> {
-    let (event, rest) = jute::from_bytes_prefix::<WatcherEvent>(body)?;
+pub(crate) fn decode_event(body: &Bytes) -> Result<(Event<'_>, Option<NodeData>), DecodeError> {
+    let ((kind, _state, path), rest) = jute::from_bytes_prefix::<(i32, i32, &str)>(body)?;
+    let event = Event { kind, path };
     if rest.is_empty() {
         return Ok((event, None));
     }

@@ -42,9 +42,9 @@ impl Mixer {
             _ => mixer.blocks(blocks),
         };
         let mixer = words.iter().fold(mixer, |mixer, word| mixer.number(u64::from_le_bytes(*word)));
-        let mut last = [0; 8];
-        last[..rest.len()].copy_from_slice(rest);
-        mixer.number(u64::from_le_bytes(last))
+        // The rest is a little-endian word. Copying it into a buffer would stall the next load.
+        let last = rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte));
+        mixer.number(last)
     }
 
     /// Hashes `LANES` words at a time in independent lanes, so that the CPU can overlap the

@@ -332,7 +332,9 @@ impl ReadContext<'_> {
         let one_shot = events.into_iter().map(|(kind, path)| (kind, path.as_str()));
         let one_shot = one_shot.filter(|event| !covered.contains(event));
         for (kind, path) in persistent.into_iter().chain(one_shot) {
-            self.connection.append_event(&reply::event(kind, path, -1));
+            let mut event = BytesMut::new();
+            reply::event(&mut event, kind, path, -1);
+            self.connection.append_event(&event);
             self.connection.count_sent(self.reads.statistics, 1);
         }
         self.ok(|_| {});

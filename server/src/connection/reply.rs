@@ -8,13 +8,15 @@ use pinfold_proto::records::{
     SetSaslResponse, StatResponse, SyncRequest,
 };
 use pinfold_proto::{
-    ErrorCode, EventType, MultiOpResult, MultiResponse, OpCode, Stat, WatcherEvent,
+    ErrorCode, EventType, KeeperState, MultiOpResult, MultiResponse, OpCode, Stat,
     XID_NOTIFICATION, frame, jute,
 };
 use pinfold_state::{OpOutcome, Outcome, TreeEventKind};
 
 /// The size of an encoded `Stat`, in bytes.
 const STAT_BYTES: usize = 68;
+/// The size of an event's frame without its path, in bytes.
+const EVENT_BYTES: usize = 32;
 
 /// The response format of a request that goes through the log.
 #[derive(Debug, PartialEq, Eq)]
@@ -165,13 +167,15 @@ pub(crate) fn synced(out: &mut BytesMut, xid: i32, zxid: i64, path: String) {
     ok(out, xid, zxid, |out| jute::write(out, &SyncRequest { path }));
 }
 
-/// Encodes a watch event as a complete frame, which can be shared by all of its watchers.
-pub(crate) fn event(kind: EventType, path: &str, zxid: i64) -> Bytes {
-    let mut out = BytesMut::with_capacity(path.len() + 40);
-    ok(&mut out, XID_NOTIFICATION, zxid, |out| {
-        jute::write(out, &WatcherEvent::new(kind, path));
-    });
-    out.freeze()
+/// Appends a watch event.
+pub(crate) fn event(out: &mut BytesMut, kind: EventType, path: &str, zxid: i64) {
+    out.reserve(EVENT_BYTES + path.len());
+    ok(out, XID_NOTIFICATION, zxid, |out| put_event(out, kind, path));
+}
+
+/// Appends the fields of a [`pinfold_proto::WatcherEvent`], which would own a copy of the path.
+fn put_event(out: &mut BytesMut, kind: EventType, path: &str) {
+    jute::write(out, &(kind as i32, KeeperState::SyncConnected as i32, path));
 }
 
 /// Appends the event for a created znode, followed by the znode's data and stat.
@@ -182,7 +186,7 @@ pub(crate) fn event_with_data(
     stat: &Stat,
 ) {
     ok(out, XID_NOTIFICATION, stat.czxid, |out| {
-        jute::write(out, &WatcherEvent::new(EventType::NodeCreated, path));
+        put_event(out, EventType::NodeCreated, path);
         put_data(out, data, stat);
     });
 }

@@ -2,12 +2,14 @@
 
 mod missed;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use pinfold_proto::internal::EventData;
 use pinfold_proto::{AddWatchMode, WatcherType};
 use pinfold_state::{TreeEvent, TreeEventKind};
+use smallvec::SmallVec;
 
 pub(super) use missed::MissedChanges;
 
@@ -43,7 +45,7 @@ pub struct WatchTable {
 }
 
 /// The connections to notify of an event, each with the data that it has asked for.
-pub type Notified = BTreeMap<Watcher, Option<EventData>>;
+pub type Notified = SmallVec<[(Watcher, Option<EventData>); 4]>;
 
 #[derive(Debug, Default)]
 struct WatchIndex {
@@ -223,6 +225,9 @@ impl WatchTable {
                 self.child.fire(&event.path, &mut notified);
             }
         }
+        // A connection receives one event, with the most data that any of its watches asks for.
+        notified.sort_unstable_by_key(|(watcher, data)| (*watcher, Reverse(*data)));
+        notified.dedup_by_key(|(watcher, _)| *watcher);
         notified
     }
 
@@ -331,7 +336,7 @@ impl WatchIndex {
         let Some(watchers) = self.by_path.get_mut(path) else { return };
         let mut exhausted = Vec::new();
         watchers.retain(|watcher, modes| {
-            notify(notified, *watcher, *modes);
+            notified.push((*watcher, wanted_data(*modes)));
             *modes &= !STANDARD;
             if *modes & ANY == 0 {
                 exhausted.push(*watcher);
@@ -355,19 +360,20 @@ impl WatchIndex {
             at = parent;
             let watchers = self.by_path.get(at).into_iter().flatten();
             for (watcher, modes) in watchers.filter(|(_, modes)| **modes & RECURSIVE != 0) {
-                notify(notified, *watcher, *modes);
+                notified.push((*watcher, wanted_data(*modes)));
             }
         }
     }
 }
 
-/// Adds a watcher to `notified`. If several of its watches match, the widest request for data holds.
-fn notify(notified: &mut Notified, watcher: Watcher, modes: u8) {
-    let data = notified.entry(watcher).or_default();
+/// Returns the data that watches with these flags ask for.
+fn wanted_data(modes: u8) -> Option<EventData> {
     if modes & WITH_DATA != 0 {
-        *data = Some(EventData::All);
+        Some(EventData::All)
     } else if modes & WITH_SEQUENTIAL_DATA != 0 {
-        data.get_or_insert(EventData::Sequential);
+        Some(EventData::Sequential)
+    } else {
+        None
     }
 }
 
@@ -379,7 +385,7 @@ mod tests {
 
     fn fire(table: &mut WatchTable, kind: TreeEventKind, path: &str) -> Vec<Watcher> {
         let event = TreeEvent { kind, path: path.into(), zxid: 1, acl: Arc::default() };
-        table.trigger(&event).into_keys().collect()
+        table.trigger(&event).into_iter().map(|(watcher, _)| watcher).collect()
     }
 
     #[test]
@@ -392,7 +398,10 @@ mod tests {
         table.request_data("/a", 2, EventData::All);
         table.request_data("/a", 3, EventData::All);
         assert!(table.remove("/a", 3, WatcherType::Data));
-        assert_eq!(table.trigger(&event), Notified::from([(1, None), (2, Some(EventData::All))]));
+        assert_eq!(
+            table.trigger(&event),
+            Notified::from_iter([(1, None), (2, Some(EventData::All))])
+        );
         assert_eq!(table.totals(), (0, 0, 0));
     }
 

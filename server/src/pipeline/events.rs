@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::BytesMut;
 use pinfold_proto::internal::EventData;
 use pinfold_proto::{CreateMode, Perms};
 use pinfold_state::{Body, Op, StateMachine, TreeEvent, TreeEventKind, acl};
@@ -27,6 +28,8 @@ pub(super) fn deliver(
         return;
     }
     let mut watches = connections.watches();
+    // The frame of the current event, which all watchers without data share.
+    let mut plain = BytesMut::new();
     let mut modes = create_modes(body);
     for event in events {
         let is_sequential = event.kind == TreeEventKind::Created
@@ -35,7 +38,7 @@ pub(super) fn deliver(
         if notified.is_empty() {
             continue;
         }
-        let mut plain = None;
+        plain.clear();
         count_watchers(statistics, event.kind, notified.len());
         let is_public = acl::allows(&event.acl, Perms::READ, &[]);
         let table = connections.table();
@@ -47,9 +50,15 @@ pub(super) fn deliver(
             }
             let wanted = wanted.filter(|wanted| *wanted == EventData::All || is_sequential);
             if !wanted.is_some_and(|wanted| append_with_data(connection, state, event, wanted)) {
-                let encode =
-                    || reply::event(reply::event_type(event.kind), &event.path, event.zxid);
-                connection.append_event(plain.get_or_insert_with(encode));
+                if plain.is_empty() {
+                    reply::event(
+                        &mut plain,
+                        reply::event_type(event.kind),
+                        &event.path,
+                        event.zxid,
+                    );
+                }
+                connection.append_event(&plain);
             }
             connections.enforce_budget_in(&table);
             connection.count_sent(statistics, 1);

@@ -3,8 +3,8 @@
 use bytes::{Buf, Bytes};
 use pinfold_proto::records::ReplyHeader;
 use pinfold_proto::{
-    ErrorCode, EventType, FrameDecoder, FrameError, OpCode, WatcherEvent, XID_AUTH,
-    XID_NOTIFICATION, XID_PING, XID_SET_WATCHES, jute,
+    ErrorCode, EventType, FrameDecoder, FrameError, OpCode, XID_AUTH, XID_NOTIFICATION, XID_PING,
+    XID_SET_WATCHES, jute,
 };
 
 use super::{Connection, Disconnect, PendingAuth, REPLY_HEADER};
@@ -107,7 +107,7 @@ impl Session {
         &mut self,
         connection: &mut Connection,
         zxid: i64,
-        event: WatcherEvent,
+        event: wire::Event<'_>,
         data: Option<NodeData>,
     ) {
         let Some(kind) = EventType::from_i32(event.kind) else { return };
@@ -118,13 +118,13 @@ impl Session {
             EventType::NodeDataChanged => EventKind::DataChanged,
             EventType::NodeChildrenChanged => EventKind::ChildrenChanged,
         };
-        let path = hosts::caller_path(&self.shared.config.hosts.chroot, &event.path);
+        let path = hosts::caller_path(&self.shared.config.hosts.chroot, event.path);
         let change = Change { kind: event_kind, path, zxid, data: data.as_ref() };
         if connection.server_version.supports(OpCode::AddWatch) {
-            self.watches.deliver(kind, &event.path, change);
+            self.watches.deliver(kind, event.path, change);
         } else {
-            self.watches.deliver_one_shot(kind, &event.path, change);
-            self.on_emulated_event(connection, kind, &event.path);
+            self.watches.deliver_one_shot(kind, event.path, change);
+            self.on_emulated_event(connection, kind, event.path);
         }
     }
 
