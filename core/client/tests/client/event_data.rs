@@ -1,5 +1,6 @@
 //! Tests the watches whose events carry the data of a created node.
 
+use pinfold_client::internal::watch_tree_with_sequential_data;
 use pinfold_client::{Acl, AddWatchMode, Client, CreateMode, EventKind, MultiOp, Perms, Watch};
 
 use crate::{client, options, server};
@@ -62,4 +63,20 @@ async fn unreadable_node_sends_no_data() {
     assert_eq!(next(&mut watch), Some((EventKind::Created, false)));
     assert_eq!(next(&mut watch), Some((EventKind::Deleted, false)));
     assert_eq!(next(&mut watch), None);
+}
+
+#[tokio::test]
+async fn data_of_sequential_nodes_is_sent_only_for_the_start_of_a_burst() {
+    let server = server();
+    let client = client(&server).await;
+    let mut watch = watch_tree_with_sequential_data(&client, "/").await.unwrap();
+    let create = |mode| MultiOp::create("/a", vec![0; 4_000], mode, &Acl::open_unsafe());
+    let mut ops = vec![create(CreateMode::Persistent)];
+    ops.extend(vec![create(CreateMode::PersistentSequential); 200]);
+    client.multi(ops).await.unwrap();
+
+    assert_eq!(next(&mut watch), Some((EventKind::Created, false)));
+    let have_data: Vec<bool> = (0..200).map(|_| next(&mut watch).unwrap().1).collect();
+    assert_eq!(have_data[..16], [true; 16]);
+    assert!(have_data.iter().filter(|has_data| **has_data).count() < 100);
 }

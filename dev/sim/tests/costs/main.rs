@@ -6,6 +6,7 @@
 //! Set `PINFOLD_WRITE_COSTS=1` to rewrite the table after a deliberate change.
 
 mod calls;
+mod cliffs;
 mod link;
 mod scene;
 mod table;
@@ -23,18 +24,23 @@ const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/costs/table.txt"
 /// master or of a worker can coincide with one measurement.
 const ROUNDS: u32 = 3;
 
-fn measure(extensions: Extensions, situation: Situation) -> Column {
+/// Runs `test` with a paused clock.
+fn simulate<T>(test: impl Future<Output = T>) -> T {
     let mut builder = Builder::new_current_thread();
     builder.enable_time().start_paused(true);
     #[cfg(tokio_unstable)]
     builder.rng_seed(tokio::runtime::RngSeed::from_bytes(b"costs"));
-    builder.build().unwrap().block_on(Box::pin(async {
+    builder.build().unwrap().block_on(Box::pin(test))
+}
+
+fn measure(extensions: Extensions, situation: Situation) -> Column {
+    simulate(async {
         let scene = Scene::start(extensions, situation).await;
         for round in 0..ROUNDS {
             calls::measure_all(&scene, round).await;
         }
         scene.into_column()
-    }))
+    })
 }
 
 #[test]

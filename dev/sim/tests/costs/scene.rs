@@ -168,7 +168,7 @@ impl Scene {
         self.column.borrow_mut().record("idle for a minute", cost);
     }
 
-    fn take_traffic(&self) -> Traffic {
+    pub(crate) fn take_traffic(&self) -> Traffic {
         take(&mut self.world.traffic.lock().unwrap())
     }
 
