@@ -459,7 +459,7 @@ impl Dispatcher {
             let client = &self.client;
             let layout = &self.layout;
             for Expired { task, generation, version } in self.backlog.tick(Instant::now()) {
-                let expired = expire_waiting_task(client, layout, None, (&task, version)).await;
+                let expired = expire_waiting_task(client, layout, None, &task, version).await;
                 if self.skip_rejection(expired, task.as_str())?.is_some() {
                     self.backlog.on_task_read(&task, generation, None, Instant::now());
                 }

@@ -46,7 +46,7 @@ impl JobBatch {
         for (call, (payload, options)) in calls.into_iter().enumerate() {
             let next = tasks.len();
             let task =
-                options.key.clone().map_or(next, |it| *task_of_key.entry(it).or_insert(next));
+                options.key.clone().map_or(next, |key| *task_of_key.entry(key).or_insert(next));
             order.task_of_call.push(task);
             if task == next {
                 tasks.push((payload, options));
@@ -65,10 +65,10 @@ impl JobBatch {
     /// # Errors
     /// Returns `INVALID_ARGUMENT` unless there is one name for each call, all from one attempt.
     pub fn with_receipts(mut self, names: &[String]) -> Result<JobBatch, Error> {
-        let parent = names.first().and_then(|it| parent_of(it));
+        let parent = names.first().and_then(|name| parent_of(name));
         let calls = self.order.task_of_call.len();
         if names.len() != calls
-            || names.iter().any(|it| parent.is_none() || parent_of(it) != parent)
+            || names.iter().any(|name| parent.is_none() || parent_of(name) != parent)
         {
             return Err(invalid_argument(format!(
                 "{calls} calls need as many receipts of one task"

@@ -76,7 +76,7 @@ impl Progress {
         // empty, which keeps stale reports from queueing up.
         let (sender, items) = mpsc::channel(1);
         let task = tokio::spawn(async move {
-            let mut follower = Follower { client, layout, task, waiters };
+            let mut follower = ProgressFollower { client, layout, task, waiters };
             if let Err(error) = follower.run(&sender).await {
                 // Sending only fails if the stream has been dropped.
                 drop(sender.send(Err(error)).await);
@@ -110,14 +110,21 @@ impl Drop for Progress {
 
 type ReportSender = mpsc::Sender<Result<TaskProgress, Error>>;
 
-struct Follower {
+/// Identifies one report of a task.
+#[derive(Clone, Copy, PartialEq)]
+struct ReportZxids {
+    czxid: i64,
+    mzxid: i64,
+}
+
+struct ProgressFollower {
     client: Client,
     layout: Layout,
     task: TaskId,
     waiters: Arc<Waiters>,
 }
 
-impl Follower {
+impl ProgressFollower {
     /// Forwards reports until the task finishes or the receiver is dropped. Continues in a new
     /// session if the session expires.
     async fn run(&mut self, sender: &ReportSender) -> Result<(), Error> {
@@ -132,9 +139,9 @@ impl Follower {
     async fn forward(
         &self,
         sender: &ReportSender,
-        last_sent: &mut Option<(i64, i64)>,
+        last_sent: &mut Option<ReportZxids>,
     ) -> Result<(), Error> {
-        let Follower { client, layout, task, waiters } = self;
+        let ProgressFollower { client, layout, task, waiters } = self;
         let mut ended = pin!(waiters.wait_until_finished(client, layout, task));
         loop {
             // Keep polling `ended` while the reader is slow. It may hold the permit for searches.
@@ -152,13 +159,15 @@ impl Follower {
         }
     }
 
-    /// Waits for a report that has not been delivered yet. `last_sent` holds the czxid and mzxid of
-    /// the previous report.
-    async fn next_report(&self, last_sent: &mut Option<(i64, i64)>) -> Result<TaskProgress, Error> {
+    /// Waits for a report that has not been delivered yet.
+    async fn next_report(
+        &self,
+        last_sent: &mut Option<ReportZxids>,
+    ) -> Result<TaskProgress, Error> {
         loop {
             let (found, watch) = self.read_and_watch().await?;
             if let Some((data, stat)) = found {
-                let zxids = (stat.czxid, stat.mzxid);
+                let zxids = ReportZxids { czxid: stat.czxid, mzxid: stat.mzxid };
                 if last_sent.replace(zxids) != Some(zxids)
                     && let Some(report) = TaskProgress::decode(&self.task, &data)
                 {

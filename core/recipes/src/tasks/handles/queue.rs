@@ -19,7 +19,7 @@ use pinfold_client::{Client, Error};
 use pinfold_system::internal::lock;
 use tokio::time::{Instant, sleep};
 
-use self::cancellation::Cancellation;
+use self::cancellation::CancelCall;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::max_payload;
 use crate::base::registration::validate_id;
@@ -40,7 +40,7 @@ use crate::tasks::operations::identity::generate_id;
 use crate::tasks::operations::inputs::{LatestStep, check_inputs};
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::operations::metrics::{
-    QueueCounts, QueueMetrics, QueueReport, counts, dead_bytes, latencies,
+    QueueCounts, QueueMetrics, QueueReport, ResultSample, counts, dead_bytes, sample_results,
 };
 use crate::tasks::operations::status::{StateCounts, StateReader, TaskStatus};
 use crate::tasks::operations::submission::{
@@ -66,11 +66,11 @@ const UNSERVED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// still take effect after its future is dropped.
 #[derive(Clone, Debug)]
 pub struct TaskQueue {
-    inner: Arc<Mutex<Arc<Inner>>>,
+    inner: Arc<Mutex<Arc<QueueInner>>>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct QueueInner {
     client: Client,
     layout: Layout,
     /// The state of submissions, which outlives the session.
@@ -86,9 +86,9 @@ struct Inner {
     latest_step: Mutex<Option<LatestStep>>,
 }
 
-impl Inner {
-    fn new(client: Client, layout: Layout, sequencer: Arc<Sequencer>) -> Inner {
-        Inner {
+impl QueueInner {
+    fn new(client: Client, layout: Layout, sequencer: Arc<Sequencer>) -> QueueInner {
+        QueueInner {
             client,
             layout,
             sequencer,
@@ -106,16 +106,17 @@ impl TaskQueue {
     /// Creates a handle to the queue under `root`. The first submission or claim creates the root
     /// znode.
     pub fn new(client: Client, root: &str) -> TaskQueue {
-        let inner = Inner::new(client.living(), Layout::new(root), Arc::default());
+        let inner = QueueInner::new(client.living(), Layout::new(root), Arc::default());
         TaskQueue { inner: Arc::new(Mutex::new(Arc::new(inner))) }
     }
 
     /// Returns the state for the current session, and resets it if the session has been replaced.
-    fn inner(&self) -> Arc<Inner> {
+    fn inner(&self) -> Arc<QueueInner> {
         let mut inner = lock(&self.inner);
         let client = inner.client.living();
         if client != inner.client {
-            *inner = Arc::new(Inner::new(client, inner.layout.clone(), inner.sequencer.clone()));
+            *inner =
+                Arc::new(QueueInner::new(client, inner.layout.clone(), inner.sequencer.clone()));
         }
         inner.clone()
     }
@@ -191,7 +192,7 @@ impl TaskQueue {
         &self,
         batch: Vec<(Bytes, TaskOptions)>,
     ) -> Result<Vec<SubmittedTask>, Error> {
-        let Inner { client, layout, sequencer, latest_step, .. } = &*self.inner();
+        let QueueInner { client, layout, sequencer, latest_step, .. } = &*self.inner();
         check_distinct_keys(&batch)?;
         let policies = batch.iter().map(|(_, options)| options.key_policy());
         let policies = policies.collect::<Result<Vec<_>, Error>>()?;
@@ -216,7 +217,7 @@ impl TaskQueue {
             check_inputs(client, layout, &mut records).await?;
         }
 
-        let submission = Submission::new((client, layout), sequencer, records)?;
+        let submission = Submission::new(client, layout, sequencer, records)?;
         if let Some(task) = place.wait().await {
             return Ok(vec![SubmittedTask::found(task)]);
         }
@@ -247,8 +248,8 @@ impl TaskQueue {
         &self,
         records: Vec<(TaskHead, Bytes)>,
     ) -> Result<Vec<TaskId>, Error> {
-        let Inner { client, layout, sequencer, .. } = &*self.inner();
-        let submission = Submission::new((client, layout), sequencer, records)?;
+        let QueueInner { client, layout, sequencer, .. } = &*self.inner();
+        let submission = Submission::new(client, layout, sequencer, records)?;
         self.run_submission(submission).await.map(SubmittedTask::ids)
     }
 
@@ -257,7 +258,9 @@ impl TaskQueue {
         submission: Submission<'_>,
     ) -> Result<Vec<SubmittedTask>, Error> {
         let tasks = submission.run().await?;
-        tasks.last().into_iter().for_each(|task| self.warn_if_unserved(&task.id));
+        if let Some(task) = tasks.last() {
+            self.warn_if_unserved(&task.id);
+        }
         Ok(tasks)
     }
 
@@ -310,7 +313,7 @@ impl TaskQueue {
         &self,
         task: &TaskId,
     ) -> Result<(TaskResult, Option<Cause>), Error> {
-        let Inner { client, layout, waiters, .. } = &*self.inner();
+        let QueueInner { client, layout, waiters, .. } = &*self.inner();
         let mut client = client.clone();
         let mut backoff = Backoff::new();
         let mut expected = RecordKind::Done;
@@ -337,7 +340,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn status(&self, task: &TaskId) -> Result<Option<TaskStatus>, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         let reader = StateReader::new(client, layout);
         let Some(found) = reader.find(task).await? else { return Ok(None) };
         let (_, wait) = reader.explain(&found).await?;
@@ -351,7 +354,7 @@ impl TaskQueue {
     /// Returns the same errors as [`TaskQueue::status`].
     #[doc(hidden)]
     pub async fn name_of(&self, task: &TaskId) -> Result<Option<String>, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         let found = StateReader::new(client, layout).find(task).await?;
         Ok(found.map(|found| found.function().to_owned()))
     }
@@ -361,7 +364,7 @@ impl TaskQueue {
         &self,
         key: &str,
     ) -> Result<Option<(TaskId, Location)>, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         let read = retry_on_disconnect(client, || Key::read_with_task(client, layout, key)).await?;
         let Some((_, Some(task))) = read else { return Ok(None) };
         let found = retry_on_disconnect(client, || locate(client, layout, &task)).await?;
@@ -383,8 +386,8 @@ impl TaskQueue {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn cancel(&self, task: &TaskId, reason: &str) -> Result<bool, Error> {
-        let Inner { client, layout, waiters, .. } = &*self.inner();
-        Cancellation { client, layout, waiters, task, reason }.run().await
+        let QueueInner { client, layout, waiters, .. } = &*self.inner();
+        CancelCall { client, layout, waiters, task, reason }.run().await
     }
 
     /// Returns a stream of all existing results and dead letters, followed by new ones as they are
@@ -424,7 +427,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::metrics`].
     pub async fn report(&self) -> Result<QueueReport, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         let counts = retry_on_disconnect(client, || self.counts()).await?;
         read_server_time(client, layout).await;
         let is_paused = self.is_paused().await?;
@@ -432,8 +435,8 @@ impl TaskQueue {
             StateReader::new(client, layout).count_unfinished(REPORT_SAMPLE_BYTES).await?;
         let age = |since_ms| u64::try_from(now(client).saturating_sub(since_ms)).unwrap_or(0);
         let oldest_waiting_ms = due_since_ms.map(age);
-        let (waited, worked, done_bytes) =
-            retry_on_disconnect(client, || latencies(client, layout)).await?;
+        let ResultSample { waited, worked, total_bytes: done_bytes } =
+            retry_on_disconnect(client, || sample_results(client, layout)).await?;
         let dead_bytes = retry_on_disconnect(client, || dead_bytes(client, layout)).await?;
         let metrics = QueueMetrics {
             counts,
@@ -468,7 +471,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::status`].
     pub async fn last_progress(&self, task: &TaskId) -> Result<Option<TaskProgress>, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || read_progress(client, layout, task)).await
     }
 

@@ -91,7 +91,8 @@ impl Results {
         let task = tokio::spawn(async move {
             let seen = BTreeSet::new();
             let todo = BTreeSet::new();
-            let mut follower = Follower { client, layout, sender, seen, todo, has_warned: false };
+            let mut follower =
+                ResultFollower { client, layout, sender, seen, todo, has_warned: false };
             if let Err(error) = follower.run().await {
                 // Sending only fails if the stream has been dropped.
                 drop(follower.sender.send(Err(error)).await);
@@ -128,7 +129,7 @@ type Found = (TaskId, RecordKind);
 type Read = (Found, Result<Option<(Bytes, Stat)>, Error>);
 type Reads = FuturesUnordered<Pin<Box<dyn Future<Output = Read> + Send>>>;
 
-struct Follower {
+struct ResultFollower {
     client: Client,
     layout: Layout,
     sender: mpsc::Sender<Result<TaskResult, Error>>,
@@ -141,7 +142,7 @@ struct Follower {
     has_warned: bool,
 }
 
-impl Follower {
+impl ResultFollower {
     /// Forwards results until the receiver is dropped or the client is closed.
     async fn run(&mut self) -> Result<(), Error> {
         let mut backoff = Backoff::with_max_delay(Duration::from_millis(400));
@@ -224,7 +225,9 @@ impl Follower {
         // Remove deleted records from `seen`. If the queue's root was deleted, task numbering
         // starts over. Stale entries would then make new tasks look like duplicates.
         self.seen.retain(|found| listed.contains(found));
-        listed.into_iter().for_each(|found| self.enqueue(found));
+        for found in listed {
+            self.enqueue(found);
+        }
         Ok(())
     }
 
@@ -244,7 +247,9 @@ impl Follower {
             EventKind::Created => self.enqueue(found),
             EventKind::Deleted if self.todo.remove(&found) => self.skip(&found),
             // A deleted record cannot appear in a later listing, so stop tracking it.
-            EventKind::Deleted => _ = self.seen.remove(&found),
+            EventKind::Deleted => {
+                self.seen.remove(&found);
+            }
             _ => {}
         }
     }

@@ -34,20 +34,20 @@ const RENEWAL_AGE: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(super) struct QueueAcl {
     inherited: Arc<InheritedAcl>,
-    state: Mutex<State>,
+    state: Mutex<AclState>,
 }
 
 /// A read of the ACL. Its error comes with the session in which it occurred.
 type Read = BoxFuture<'static, Result<(), (Client, Error)>>;
 
 #[derive(Debug, Default)]
-struct State {
+struct AclState {
     /// When the copy arrived, or `None` if it must not be used again.
     read_at: Option<Instant>,
     /// The read that concurrent callers share.
     read: Option<WeakShared<Read>>,
     /// The last ACL that has been checked with the server, and the verdict.
-    checked: Option<(Found, Verdict)>,
+    checked: Option<(Found, AclVerdict)>,
     /// The reason for a warning that has not been logged yet.
     exposure: Option<&'static str>,
 }
@@ -62,7 +62,7 @@ enum Found {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum AclVerdict {
     Inherit,
     /// The client's default is no more open than the queue, or the client cannot create znodes.
     Default,
@@ -183,7 +183,7 @@ impl Layout {
         self.state().read_at = None;
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, AclState> {
         lock(&self.acl.state)
     }
 
@@ -208,19 +208,21 @@ impl Layout {
         let (model, found) = self.find_acl(client).await?;
         // A hidden ACL may have changed, so that the client can now create znodes.
         let known = self.state().checked.clone();
-        let known = known.filter(|it| it.0 == found && *it != (Found::Hidden, Verdict::Default));
+        let known = known.filter(|checked| {
+            checked.0 == found && *checked != (Found::Hidden, AclVerdict::Default)
+        });
         let verdict = match &known {
             Some((_, verdict)) => Some(*verdict),
             None => self.check(client, &model, &found).await?,
         };
         self.acl.inherited.set(match (&found, verdict) {
-            (Found::Acl(acl), Some(Verdict::Inherit) | None) => Some(acl),
+            (Found::Acl(acl), Some(AclVerdict::Inherit) | None) => Some(acl),
             _ => None,
         });
         let mut state = self.state();
         if known.is_none() {
             state.exposure = match verdict {
-                Some(Verdict::Exposed(reason)) => Some(reason),
+                Some(AclVerdict::Exposed(reason)) => Some(reason),
                 _ => None,
             };
         }
@@ -252,15 +254,15 @@ impl Layout {
         client: &Client,
         model: &str,
         found: &Found,
-    ) -> Result<Option<Verdict>, Error> {
+    ) -> Result<Option<AclVerdict>, Error> {
         let default = &client.options().default_acl;
         let reason = match found {
             Found::Missing => return check_ancestors(client, self.root()).await.map(Some),
             Found::Acl(acl) if acl == default || acl.is_empty() => {
-                return Ok(Some(Verdict::Default));
+                return Ok(Some(AclVerdict::Default));
             }
             Found::Acl(acl) => match try_acl(client, model, acl).await? {
-                Some(error) if error.is(BadVersion) => return Ok(Some(Verdict::Inherit)),
+                Some(error) if error.is(BadVersion) => return Ok(Some(AclVerdict::Inherit)),
                 Some(error) if error.is(NoAuth) => {
                     "the queue's ACL would not let the client use them; grant it cdrwa there"
                 }
@@ -273,10 +275,10 @@ impl Layout {
         };
         for parent in [model, self.root()] {
             if !try_acl(client, parent, default).await?.is_some_and(|error| error.is(NoAuth)) {
-                return Ok(Some(Verdict::Exposed(reason)));
+                return Ok(Some(AclVerdict::Exposed(reason)));
             }
         }
-        Ok(Some(Verdict::Default))
+        Ok(Some(AclVerdict::Default))
     }
 }
 
@@ -292,7 +294,7 @@ async fn read(client: &Client, path: &str) -> Result<Found, Error> {
 }
 
 /// Checks whether a new `root` would be open although its nearest ancestor is private.
-async fn check_ancestors(client: &Client, root: &str) -> Result<Verdict, Error> {
+async fn check_ancestors(client: &Client, root: &str) -> Result<AclVerdict, Error> {
     let is_public = |entry: &Acl| entry.id.scheme == "world" && entry.perms & Perms::READ != 0;
     let mut path = root;
     while path != "/" {
@@ -306,11 +308,11 @@ async fn check_ancestors(client: &Client, root: &str) -> Result<Verdict, Error> 
         if denial.is_some_and(|error| error.is(NoAuth)) {
             break;
         }
-        return Ok(Verdict::Exposed(
+        return Ok(AclVerdict::Exposed(
             "a new root does not inherit the ACL of its parent; create the root with an ACL first",
         ));
     }
-    Ok(Verdict::Default)
+    Ok(AclVerdict::Default)
 }
 
 /// Creates and uses a child of `parent` with `acl`, in a multi that is sure to fail, and returns

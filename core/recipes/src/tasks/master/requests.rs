@@ -386,7 +386,7 @@ impl<'a> Requests<'a> {
         Box::pin(async move {
             // We return no event here, because the watch will report that the task was deleted.
             Reply::Event(
-                expire_waiting_task(&client, &layout, check, (&expired.task, expired.version))
+                expire_waiting_task(&client, &layout, check, &expired.task, expired.version)
                     .await
                     .map(|()| None),
             )

@@ -252,7 +252,7 @@ impl<'a> Submitter<'a> {
         self.admission
             .lock()
             .await
-            .admit_to_quota((self.client, self.layout), task.iter(), Instant::now())
+            .admit_to_quota(self.client, self.layout, task.iter(), Instant::now())
             .await?;
         let creator = self.layout.creator(self.client).await?;
         let path = new_task_path(self.client, self.layout).await?;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pinfold_client::Stat;
 use rustc_hash::FxHashMap;
 
-use super::queue::Entry;
+use super::queue::StoredTask;
 use super::{Agenda, MemoryQueue};
 use crate::base::payload::split;
 use crate::tasks::master::step::{Consequence, Ending, Finding, Step, WaitingRecord, Work};
@@ -30,7 +30,7 @@ impl MemoryQueue {
         loop {
             agenda.ready.extend(self.graph.take_unblocked().into_iter().map(CompactId::expand));
             let is_unfinished =
-                |task: &TaskId| self.tasks.get(task).is_some_and(Entry::is_unfinished);
+                |task: &TaskId| self.tasks.get(task).is_some_and(StoredTask::is_unfinished);
             let steps = self.graph.take_steps(is_unfinished);
             if steps.is_empty() {
                 return;

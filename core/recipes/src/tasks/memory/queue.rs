@@ -27,7 +27,7 @@ pub struct MemoryQueue {
     pub(super) is_paused: bool,
     pub(super) paused_functions: HashSet<String>,
     pub(super) now_ms: i64,
-    pub(super) tasks: BTreeMap<TaskId, Entry>,
+    pub(super) tasks: BTreeMap<TaskId, StoredTask>,
     /// The last task that was stored with each key. The key is free if that task was forgotten.
     pub(super) keys: HashMap<String, TaskId>,
     /// The task that was submitted with each receipt.
@@ -46,7 +46,7 @@ pub struct MemoryQueue {
 
 /// The state of one task.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct StoredTask {
     pub(super) record: Location,
     /// The fencing token of the latest attempt.
     pub(super) token: i64,
@@ -55,7 +55,7 @@ pub(super) struct Entry {
     pub(super) skipped: Option<String>,
 }
 
-impl Entry {
+impl StoredTask {
     pub(super) fn is_unfinished(&self) -> bool {
         matches!(self.record, Location::Waiting(..) | Location::Assigned { .. })
     }
@@ -193,7 +193,8 @@ impl MemoryQueue {
         });
         let Some((node, data)) = written else { return };
         let previous = self.tasks.remove(task);
-        let (mut token, progress) = previous.map_or((0, None), |it| (it.token, it.progress));
+        let (mut token, progress) =
+            previous.map_or((0, None), |entry| (entry.token, entry.progress));
         self.writes += 1;
         let stat =
             Stat { czxid: self.writes, ctime: self.now_ms, mtime: self.now_ms, ..Stat::default() };
@@ -206,7 +207,7 @@ impl MemoryQueue {
             QueueNode::Dead(_) => (Location::Dead(data, stat), None),
             _ => (Location::Waiting(data, stat), progress),
         };
-        self.tasks.insert(task.clone(), Entry { record, token, progress, skipped: None });
+        self.tasks.insert(task.clone(), StoredTask { record, token, progress, skipped: None });
         self.graph.on_event(&node, EventKind::Created, self.instant);
         if self.track(task) {
             agenda.ready.push_back(task.clone());

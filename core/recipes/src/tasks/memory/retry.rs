@@ -20,12 +20,12 @@ impl MemoryQueue {
             causes.add(next, self.fate(&next.expand()));
         }
         let mut failed_by = HashMap::<_, Vec<_>>::new();
-        for letter in self.tasks.keys().filter_map(|it| self.dead_task(it)) {
+        for letter in self.tasks.keys().filter_map(|task| self.dead_task(task)) {
             failed_by.entry(letter.head.failed_input).or_default().push(letter.task);
         }
         let origins = causes.origins().into_iter();
         let mut todo: VecDeque<_> =
-            origins.map(|(id, it)| (id.expand(), it.drops_output)).collect();
+            origins.map(|(id, origin)| (id.expand(), origin.drops_output)).collect();
         let mut revived = HashSet::new();
         while let Some((next, drops_output)) = todo.pop_front() {
             let Some(letter) = self.dead_task(&next) else { continue };

@@ -45,7 +45,9 @@ impl MemoryQueue {
             let policy = options.key_policy()?;
             let mut head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;
             let holder = options.key.as_ref().and_then(|key| self.name_of(self.holder(key)?));
-            holder.iter().try_for_each(|holder| head.options.check_key_holder(holder))?;
+            if let Some(holder) = &holder {
+                head.options.check_key_holder(holder)?;
+            }
             let is_repeated = self.receipts.contains_key(&head.id) || holder.is_some();
             let mut inputs = head.awaited().into_iter().filter(|_| !is_repeated);
             let outputs = head.options.links.outputs();
@@ -59,7 +61,7 @@ impl MemoryQueue {
             let mut expired = head.options.links.inputs();
             expired.retain(|input| self.expired.contains(&input.expand()));
             head.options.links = head.options.links.without_after(&expired);
-            check_payload_of_batch(&self.layout, (index, count), &payload, MAX_PAYLOAD)?;
+            check_payload_of_batch(&self.layout, index, count, &payload, MAX_PAYLOAD)?;
             unstored.push_back(NewTask { head, payload, policy });
         }
         agenda.batch = Some(PendingBatch { unstored, stored: Vec::new(), order });
@@ -70,14 +72,16 @@ impl MemoryQueue {
     pub(super) fn continue_batch(&mut self, agenda: &mut Agenda, mut batch: PendingBatch) {
         let Some(new) = batch.unstored.pop_front() else {
             let tasks = batch.order.task_of_each_call(batch.stored).into_iter();
-            let (tasks, existed) = tasks.map(|it| (it.id.to_string(), it.existed)).unzip();
+            let (tasks, existed) = tasks.map(|task| (task.id.to_string(), task.existed)).unzip();
             return agenda.changes.push_back(Step::Submitted { tasks, existed });
         };
         let call = batch.order.call_of(batch.stored.len());
         let receipt = new.head.id.clone();
         let known = self.receipts.get(&receipt).cloned().map(SubmittedTask::found);
         let task = known.unwrap_or_else(|| self.submit_one(agenda, new, Some(call)));
-        self.receipts.extend((!receipt.is_empty()).then(|| (receipt, task.id.clone())));
+        if !receipt.is_empty() {
+            self.receipts.insert(receipt, task.id.clone());
+        }
         self.follow_dependencies(agenda);
         batch.stored.push(task);
         agenda.batch = Some(batch);
@@ -100,7 +104,7 @@ impl MemoryQueue {
             Some((KeyDecision::TakeOver, _)) | None => SubmittedTask::created(self.new_id()),
         };
         self.keys.extend(key.map(|key| (key, task.id.clone())));
-        self.store(agenda, &task.id, (&head, &payload), call);
+        self.store(agenda, &task.id, &head, &payload, call);
         task
     }
 
@@ -127,7 +131,8 @@ impl MemoryQueue {
         &mut self,
         agenda: &mut Agenda,
         task: &TaskId,
-        (head, payload): (&TaskHead, &Bytes),
+        head: &TaskHead,
+        payload: &Bytes,
         call: Option<usize>,
     ) {
         self.write(agenda, task, self.creator.task_ops(self.layout.task(task), head, payload));

@@ -112,7 +112,7 @@ impl MemoryQueue {
         let is_paused = self.paused_functions.contains(found.function());
         let control = FunctionControl::new(is_paused, FunctionLimit::new());
         let restrictions = Restrictions { control, ..Restrictions::default() };
-        let real_reason = |it| explain(found, it, &workforce, &restrictions);
+        let real_reason = |standing| explain(found, standing, &workforce, &restrictions);
         match standing {
             Standing::Delayed { .. } | Standing::Due { .. } if is_paused => {
                 real_reason(Standing::Due { since_ms: self.now_ms })

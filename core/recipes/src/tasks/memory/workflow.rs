@@ -20,7 +20,8 @@ impl MemoryQueue {
                 demand.add(id, &head);
             }
         }
-        let stages = self.read_workflow(task).map(|it| it.unneeded(&demand)).unwrap_or_default();
+        let stages =
+            self.read_workflow(task).map(|workflow| workflow.unneeded(&demand)).unwrap_or_default();
         for task in stages.concat() {
             has_cancelled |= self.cancel(agenda, &task.expand(), reason);
         }

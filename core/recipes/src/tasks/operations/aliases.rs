@@ -17,7 +17,8 @@ pub(crate) async fn read_aliases(client: &Client, layout: &Layout) -> Result<Ali
 
 /// Replaces the aliases of `tasks` with `renamed`. Writes nothing if they are unchanged.
 pub(crate) async fn declare_aliases(
-    (client, layout): (&Client, &Layout),
+    client: &Client,
+    layout: &Layout,
     tasks: &[String],
     renamed: &BTreeMap<String, String>,
 ) -> Result<(), Error> {

@@ -65,8 +65,9 @@ impl CallReceiptStore<'_> {
             let (data, _) = receipt.as_ref().filter(|(_, stat)| stat.version == 0)?;
             Some((*name, parse(data)?, receipt))
         });
-        let checks: Vec<_> =
-            adopted.map(|(name, task, it)| self.drop_if_discarded(name, task, it)).collect();
+        let checks: Vec<_> = adopted
+            .map(|(name, task, receipt)| self.drop_if_discarded(name, task, receipt))
+            .collect();
         let checks =
             stream::iter(checks).buffer_unordered(window(client, MAX_IN_FLIGHT).div_ceil(4));
         checks.try_collect::<()>().await?;
@@ -188,8 +189,8 @@ pub(crate) fn receipt_ops(creator: &Creator, layout: &Layout, id: &str) -> Vec<M
 }
 
 fn creation_ops(creator: &Creator, layout: &Layout, name: &str, task: Bytes) -> Vec<MultiOp> {
-    let check =
-        parent_of(name).map(|it| MultiOp::Check { path: layout.receipts_of(&it), version: 0 });
+    let check = parent_of(name)
+        .map(|parent| MultiOp::Check { path: layout.receipts_of(&parent), version: 0 });
     check.into_iter().chain([creator.persistent_op(layout.receipt(name), task)]).collect()
 }
 

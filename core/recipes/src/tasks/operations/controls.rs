@@ -41,7 +41,9 @@ pub(crate) async fn read_control(
         return Ok(control);
     }
     let settings = [Setting::Paused, Setting::Limit];
-    for (setting, pending) in settings.map(|it| (it, client.get(&layout.function(name, it)))) {
+    for (setting, pending) in
+        settings.map(|setting| (setting, client.get(&layout.function(name, setting))))
+    {
         if let Some((data, _)) = none_if_unreadable(pending.await)? {
             control.add(setting, Some(&data));
         }

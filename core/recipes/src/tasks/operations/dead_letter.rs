@@ -258,7 +258,9 @@ impl NewDeadLetter<'_> {
     ) -> Vec<MultiOp> {
         let dead = DeadHead { failed_input, ..self.head() };
         let mut ops = dead.creation_ops(creator, layout, self.task, self.payload);
-        ops.extend(self.head.scheduling.progress.then(|| delete_progress(layout, self.task)));
+        if self.head.scheduling.progress {
+            ops.push(delete_progress(layout, self.task));
+        }
         ops
     }
 

@@ -30,11 +30,12 @@ pub(crate) struct FailureTask {
 impl FailureTask {
     /// Returns the `on_failure` task of `task`, if it has one.
     pub(crate) fn of(task: &TaskId, letter: &DeadHead) -> Option<FailureTask> {
-        let failed = letter.task.as_ref().filter(|it| !it.options.links.on_failure().is_empty())?;
+        let failed =
+            letter.task.as_ref().filter(|head| !head.options.links.on_failure().is_empty())?;
         let (mut head, policy) = failed
             .options
             .failure_head(letter.ended)
-            .inspect_err(|it| warn_skipped(task, it))
+            .inspect_err(|error| warn_skipped(task, error))
             .ok()?;
         head.options.failure_type = Some(letter.error_type().to_owned());
         let mut failure = describe_failure(task, letter);
@@ -49,8 +50,10 @@ impl FailureTask {
 /// Runs the multi `ops`, which creates `letter`, together with the submission of the `on_failure`
 /// task of `task`. `commit` sends a multi.
 pub(crate) async fn commit_with_failure_task<Reply>(
-    (client, layout): (&Client, &Layout),
-    (task, letter): (&TaskId, &DeadHead),
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+    letter: &DeadHead,
     ops: Vec<MultiOp>,
     commit: impl Fn(Vec<MultiOp>) -> Reply,
 ) -> Result<Vec<MultiResult>, Error>
@@ -65,8 +68,8 @@ where
     let mut guards_key = true;
     loop {
         let mut all = ops.clone();
-        let new = (&head, &payload, policy);
-        let enclosed = match Enclosed::plan((client, layout), new, guards_key, &mut all).await {
+        let planned = Enclosed::plan(client, layout, &head, &payload, policy, guards_key, &mut all);
+        let enclosed = match planned.await {
             // The queue has run out of task numbers, which must not keep the task from ending.
             Err(error) if error.kind() == ErrorKind::InvalidArgument => {
                 warn_skipped(task, &error);
@@ -102,10 +105,10 @@ fn warn_skipped(task: &TaskId, error: &Error) {
 pub(crate) fn describe_failure(task: &TaskId, letter: &DeadHead) -> Value {
     let failed = letter.task.as_deref();
     // A task that was never assigned has used no attempt.
-    let was_assigned = failed.is_none_or(|it| it.scheduling.turn > 0);
+    let was_assigned = failed.is_none_or(|head| head.scheduling.turn > 0);
     json!({
         "id": task.as_str(),
-        "name": failed.map_or("", |it| it.options.needs.function()),
+        "name": failed.map_or("", |head| head.options.needs.function()),
         "cause": letter.cause,
         "reason": letter.reason,
         "attempts": if was_assigned { letter.attempt } else { 0 },

@@ -75,7 +75,7 @@ pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Err
 pub(crate) async fn exists(client: &Client, layout: &Layout, task: &TaskId) -> Result<bool, Error> {
     let reads = [layout.task(task), layout.result(task)].map(|path| client.exists(&path));
     let is_found = try_join_all(reads).await?.iter().any(Option::is_some);
-    Ok(is_found || locate(client, layout, task).await?.is_some_and(|it| !it.is_deleted(task)))
+    Ok(is_found || locate(client, layout, task).await?.is_some_and(|found| !found.is_deleted(task)))
 }
 
 /// A task with inputs that a handle has just created. The next step of a chain needs no
@@ -266,7 +266,9 @@ impl HeldTask {
         if is_planted(client, Failpoint::SortInputs) {
             let mut inputs: Vec<_> = placeholders.iter().map(|(_, input)| *input).collect();
             inputs.sort_unstable();
-            placeholders.iter_mut().zip(inputs).for_each(|(it, input)| it.1 = input);
+            for ((_, input), sorted) in placeholders.iter_mut().zip(inputs) {
+                *input = sorted;
+            }
         }
         Ok(insert_results(&self.payload, &placeholders, &results)?)
     }

@@ -75,7 +75,8 @@ pub(crate) async fn followed(
 /// Returns the operations that free the `key` of a task that is being deleted. If that task
 /// `follows` one whose handler is still running, the key returns to that one.
 pub(crate) async fn release_key_ops(
-    (client, layout): (&Client, &Layout),
+    client: &Client,
+    layout: &Layout,
     key: &Option<GuardedKey>,
     follows: Option<CompactId>,
 ) -> Result<Vec<MultiOp>, Error> {
@@ -117,20 +118,26 @@ impl MarkedTask {
     ) -> Option<MarkedTask> {
         let (head, payload) = decode::<TaskHead>(data).ok()?;
         let mark = head.mark()?.clone();
-        Some(MarkedTask::new((task, worker), (head, payload), stat, mark))
+        Some(MarkedTask::new(task, worker, head, payload, stat, mark))
     }
 
     /// Returns an assignment with `mark`, which [`MarkedTask::write_ops`] then stores.
     pub(crate) fn new(
-        (task, worker): (&TaskId, &str),
-        (head, payload): (TaskHead, Bytes),
+        task: &TaskId,
+        worker: &str,
+        head: TaskHead,
+        payload: Bytes,
         stat: &Stat,
         mark: Mark,
     ) -> MarkedTask {
-        let task = task.clone();
-        let worker = worker.to_owned();
-        let head = head.unmarked();
-        MarkedTask { task, worker, mark, head, payload, stat: *stat }
+        MarkedTask {
+            task: task.clone(),
+            worker: worker.to_owned(),
+            mark,
+            head: head.unmarked(),
+            payload,
+            stat: *stat,
+        }
     }
 
     /// Returns the operations that store the mark, unless the assignment has changed.
@@ -177,7 +184,8 @@ impl MarkedTask {
     /// Returns `false` if a znode has changed, in which case the caller reads the task again.
     pub(crate) async fn end(
         &self,
-        (client, layout): (&Client, &Layout),
+        client: &Client,
+        layout: &Layout,
         guard: &[MultiOp],
         has_stopped: bool,
     ) -> Result<bool, Error> {
@@ -198,19 +206,19 @@ impl MarkedTask {
                 ops.extend(creator.task_ops(layout.task(task), &next, payload));
             }
             Sequel::Forget | Sequel::Purge => {
-                key = Key::guard_own((client, layout), &head.options.key, task, &head.id).await?;
+                key = Key::guard_own(client, layout, &head.options.key, task, &head.id).await?;
                 ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
             }
         }
         let commit = |ops| bulk::multi(client, ops);
         let committed = match mark.then {
             Sequel::Purge => commit(ops).await,
-            _ => {
-                commit_with_failure_task((client, layout), (task, &letter.head), ops, commit).await
-            }
+            _ => commit_with_failure_task(client, layout, task, &letter.head, ops, commit).await,
         };
         let Err(error) = committed else {
-            key.into_iter().for_each(GuardedKey::applied);
+            if let Some(key) = key {
+                key.applied();
+            }
             return Ok(true);
         };
         match (error.op_index().and_then(|at| at.checked_sub(guard.len())), error.kind()) {

@@ -158,12 +158,19 @@ pub(crate) async fn counts(client: &Client, layout: &Layout) -> Result<QueueCoun
     Ok(counts)
 }
 
-/// Returns the waiting latency and the processing latency of recent tasks, and the estimated total
-/// size of all results in bytes.
-pub(crate) async fn latencies(
+/// What the most recent results reveal about a queue.
+pub(crate) struct ResultSample {
+    pub(crate) waited: Latency,
+    pub(crate) worked: Latency,
+    /// The estimated size of all results.
+    pub(crate) total_bytes: u64,
+}
+
+/// Reads the most recent results.
+pub(crate) async fn sample_results(
     client: &Client,
     layout: &Layout,
-) -> Result<(Latency, Latency, u64), Error> {
+) -> Result<ResultSample, Error> {
     let (tasks, total) = newest(client, layout.results(), SAMPLE_SIZE).await?;
     let mut waited = Vec::new();
     let mut worked = Vec::new();
@@ -188,11 +195,11 @@ pub(crate) async fn latencies(
             worked.push(span(head.started, head.ended));
         }
     }
-    Ok((
-        Latency::from_samples(waited),
-        Latency::from_samples(worked),
-        extrapolate(bytes, count, total),
-    ))
+    Ok(ResultSample {
+        waited: Latency::from_samples(waited),
+        worked: Latency::from_samples(worked),
+        total_bytes: extrapolate(bytes, count, total),
+    })
 }
 
 /// Returns the estimated total size of all dead letters, in bytes.

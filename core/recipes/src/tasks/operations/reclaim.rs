@@ -113,7 +113,7 @@ impl Reclaim<'_> {
                 return Ok(Reclaimed::Started);
             }
             if let Some(marked) = MarkedTask::decode(task, worker, &data, &stat) {
-                if Box::pin(marked.end((client, layout), &self.guard, false)).await? {
+                if Box::pin(marked.end(client, layout, &self.guard, false)).await? {
                     return Ok(Reclaimed::Returned);
                 } else {
                     continue;
@@ -143,7 +143,9 @@ impl Reclaim<'_> {
     async fn is_supervised(&self, assignment: &Stat) -> Result<bool, Error> {
         let found = none_if_unreadable(self.client.get(&self.layout.worker(self.worker)).await)?;
         let found = found.filter(|(_, stat)| stat.czxid < assignment.czxid);
-        Ok(found.and_then(|(data, _)| worker_head(&data)).is_some_and(|it| it.marks && it.isolates))
+        Ok(found
+            .and_then(|(data, _)| worker_head(&data))
+            .is_some_and(|head| head.marks && head.isolates))
     }
 
     /// Returns `None` if the assignment has been started. Otherwise, returns the operation that

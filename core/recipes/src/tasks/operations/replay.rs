@@ -20,7 +20,7 @@ use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::retry::exclusion::exclusive_schedule;
 use crate::tasks::operations::retry::{RetryOutcome, retry_many};
 use crate::tasks::operations::submission::{
-    GuardedKey, Key, complete_keys, created_task, find, new_task_path,
+    GuardedKey, IncompleteKey, Key, complete_keys, created_task, find, new_task_path,
 };
 use crate::tasks::record::{TaskHead, TaskId};
 
@@ -29,7 +29,8 @@ const MAX_IN_FLIGHT: usize = 64;
 
 /// Replays several dead letters with pipelined requests, and returns the outcome for each.
 pub(crate) async fn replay_many(
-    (client, layout): (&Client, &Layout),
+    client: &Client,
+    layout: &Layout,
     discards: &DiscardLog,
     tasks: &[TaskId],
 ) -> Vec<Result<TaskId, Error>> {
@@ -128,11 +129,15 @@ impl Replay<'_> {
         let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
         let head = dead.replay_head(now(client));
         let has_key = !head.options.key.is_empty();
-        let guard = || Key::guard_own((client, layout), &head.options.key, task, &dead.head.id);
+        let guard = || Key::guard_own(client, layout, &head.options.key, task, &dead.head.id);
         let key = retry_on_disconnect(client, guard).await?;
         let path = retry_on_disconnect(client, || new_task_path(client, layout)).await?;
         let keeps_id = dead.head.dependents.is_some()
-            || dead.head.task.as_ref().is_some_and(|it| it.options.links.has_dependencies())
+            || dead
+                .head
+                .task
+                .as_ref()
+                .is_some_and(|failed| failed.options.links.has_dependencies())
             || (has_key && key.is_none())
             || retry_on_disconnect(client, || exclusive_schedule(client, layout, &dead))
                 .await?
@@ -222,7 +227,7 @@ impl Replay<'_> {
         let key = key.take().map(|key| key.take_over(&head.id, &mut ops));
         ops.push(creator.new_task_op(path.clone(), head, &dead.payload));
         let task = created_task(&bulk::multi_in_order(self.client, ops).await?)?;
-        let key = key.map(|key| (key, head.id.clone(), task.clone()));
+        let key = key.map(|key| IncompleteKey { key, id: head.id.clone(), task: task.clone() });
         complete_keys(self.client, Vec::from_iter(key));
         Ok(task)
     }

@@ -65,7 +65,9 @@ impl RetentionSweep {
             let len = ops.len();
             match self.client.multi(ops).await {
                 Ok(_) => {
-                    key.into_iter().for_each(GuardedKey::applied);
+                    if let Some(key) = key {
+                        key.applied();
+                    }
                     return Ok(true);
                 }
                 Err(error)

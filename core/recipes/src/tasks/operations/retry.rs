@@ -19,7 +19,7 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Outcome};
 
 use self::causes::{Causes, Fate, Origin};
-use self::exclusion::{Claim, Exclusion};
+use self::exclusion::{Exclusion, Reservation};
 use self::stopping::retry_stopping;
 use crate::base::bulk::{self, max_batch_bytes, read_each, window};
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -69,10 +69,15 @@ enum Motive {
     Input(CompactId),
 }
 
-type Candidate = (CompactId, Motive);
+/// A task that is revived if `motive` still applies to its dead letter.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RetryCandidate {
+    task: CompactId,
+    motive: Motive,
+}
 
 /// A task that a multi revives.
-struct Member {
+struct Revival {
     motive: Motive,
     /// The czxid of its dead letter.
     czxid: i64,
@@ -82,14 +87,14 @@ struct Member {
 
 /// The tasks that one multi revives.
 #[derive(Default)]
-struct Batch {
+struct RevivalBatch {
     ops: Vec<MultiOp>,
     bytes: usize,
     /// The keys that the operations write.
     keys: Vec<GuardedKey>,
-    members: BTreeMap<CompactId, Member>,
+    members: BTreeMap<CompactId, Revival>,
     /// The candidates for which the multi has no room.
-    rest: VecDeque<Candidate>,
+    rest: VecDeque<RetryCandidate>,
 }
 
 /// Retries `tasks` together, and returns the outcome for each.
@@ -121,7 +126,7 @@ struct Retry<'a> {
     layout: &'a Layout,
     revived: BTreeSet<CompactId>,
     /// A task that fails again during the call is revived only once per revival of its input.
-    handled: BTreeSet<Candidate>,
+    handled: BTreeSet<RetryCandidate>,
     refusals: BTreeMap<CompactId, String>,
     is_reply_lost: bool,
     /// Whether the queue is full, so that each dead letter must make room for its task.
@@ -130,13 +135,12 @@ struct Retry<'a> {
 
 impl<'a> Retry<'a> {
     fn new(client: &'a Client, layout: &'a Layout) -> Retry<'a> {
-        let (revived, handled, refusals) = Default::default();
         Retry {
             client,
             layout,
-            revived,
-            handled,
-            refusals,
+            revived: BTreeSet::new(),
+            handled: BTreeSet::new(),
+            refusals: BTreeMap::new(),
             is_reply_lost: false,
             deletes_first: false,
         }
@@ -147,10 +151,14 @@ impl<'a> Retry<'a> {
         self.sync().await?;
         self.revive_stopping(tasks)
             .await
-            .map_err(|it| after_partial_write(it, !self.revived.is_empty()))?;
+            .map_err(|error| after_partial_write(error, !self.revived.is_empty()))?;
         let causes = self.find_causes(tasks).await?;
         let origins = causes.origins().into_iter();
-        let revived = self.revive(origins.map(|(task, it)| (task, Motive::Origin(it))).collect());
+        let revived = self.revive(
+            origins
+                .map(|(task, origin)| RetryCandidate { task, motive: Motive::Origin(origin) })
+                .collect(),
+        );
         let revived = revived.await;
         let has_written = self.is_reply_lost || !self.revived.is_empty();
         revived.map(|()| causes).map_err(|error| after_partial_write(error, has_written))
@@ -163,11 +171,11 @@ impl<'a> Retry<'a> {
         }
         let reason = match (self.refusals.get(&task), causes.first_failure(task)) {
             (Some(reason), _) => Some(reason.clone()),
-            (None, Some((first, true))) => {
-                Some(format!("it needs the cancelled {}", first.expand()))
+            (None, Some(first)) if first.stays_cancelled => {
+                Some(format!("it needs the cancelled {}", first.task.expand()))
             }
-            (None, Some((first, false))) => self.refusals.get(&first).map(|reason| {
-                format!("it needs {}, which cannot run while {reason}", first.expand())
+            (None, Some(first)) => self.refusals.get(&first.task).map(|reason| {
+                format!("it needs {}, which cannot run while {reason}", first.task.expand())
             }),
             (None, None) => None,
         };
@@ -197,8 +205,12 @@ impl<'a> Retry<'a> {
             .buffer_unordered(window(client, 4 * MAX_IN_FLIGHT).div_ceil(4));
         while let Some((task, outcome)) = outcomes.next().await {
             match outcome? {
-                RetryOutcome::Revived => _ = self.revived.insert(task),
-                RetryOutcome::Refused(reason) => _ = self.refusals.insert(task, reason),
+                RetryOutcome::Revived => {
+                    self.revived.insert(task);
+                }
+                RetryOutcome::Refused(reason) => {
+                    self.refusals.insert(task, reason);
+                }
                 RetryOutcome::NotFailed => {}
             }
         }
@@ -207,7 +219,8 @@ impl<'a> Retry<'a> {
 
     async fn find_causes(&self, tasks: &[TaskId]) -> Result<Causes, Error> {
         // A task that this call has revived may have failed again.
-        let named = tasks.iter().filter_map(CompactId::of).filter(|it| !self.revived.contains(it));
+        let named =
+            tasks.iter().filter_map(CompactId::of).filter(|task| !self.revived.contains(task));
         let mut causes = Causes::of(named);
         loop {
             let tasks = causes.next_reads(window(self.client, 4 * MAX_IN_FLIGHT).div_ceil(4));
@@ -245,7 +258,7 @@ impl<'a> Retry<'a> {
         })
     }
 
-    async fn revive(&mut self, mut todo: VecDeque<Candidate>) -> Result<(), Error> {
+    async fn revive(&mut self, mut todo: VecDeque<RetryCandidate>) -> Result<(), Error> {
         let mut backoff = Backoff::new();
         let latest = LatestTasks::new(self.client, self.layout);
         loop {
@@ -259,7 +272,9 @@ impl<'a> Retry<'a> {
             };
             match bulk::multi(self.client, std::mem::take(&mut batch.ops)).await {
                 Ok(_) => {
-                    batch.keys.drain(..).for_each(GuardedKey::applied);
+                    for key in batch.keys.drain(..) {
+                        key.applied();
+                    }
                     todo = std::mem::take(&mut batch.rest);
                     backoff.reset();
                 }
@@ -284,8 +299,15 @@ impl<'a> Retry<'a> {
             }
             // A member may have been revived before, and its dependents may have failed since.
             let is_member = |input: &CompactId| batch.members.contains_key(input);
-            self.handled.retain(|(_, it)| !matches!(it, Motive::Input(input) if is_member(input)));
-            self.handled.extend(batch.members.iter().map(|(task, it)| (*task, it.motive)));
+            self.handled.retain(
+                |handled| !matches!(&handled.motive, Motive::Input(input) if is_member(input)),
+            );
+            self.handled.extend(
+                batch
+                    .members
+                    .iter()
+                    .map(|(task, member)| RetryCandidate { task: *task, motive: member.motive }),
+            );
             self.revived.extend(batch.members.keys());
             // A dependent may have failed after its range was listed. From now on, none can.
             for (task, member) in batch.members {
@@ -295,9 +317,12 @@ impl<'a> Retry<'a> {
     }
 
     /// Removes the members that still have their dead letter, after a reply was lost.
-    async fn drop_unrevived(&self, members: &mut BTreeMap<CompactId, Member>) -> Result<(), Error> {
+    async fn drop_unrevived(
+        &self,
+        members: &mut BTreeMap<CompactId, Revival>,
+    ) -> Result<(), Error> {
         self.sync().await?;
-        let paths = || members.keys().map(|it| self.layout.dead_letter(&it.expand())).collect();
+        let paths = || members.keys().map(|task| self.layout.dead_letter(&task.expand())).collect();
         let read = || read_each(self.client, paths(), Client::exists);
         let mut stats = retry_on_disconnect(self.client, read).await?.into_iter();
         members.retain(|_, member| {
@@ -309,21 +334,22 @@ impl<'a> Retry<'a> {
     /// Collects `todo` and the tasks that have failed because of them, until a multi is full.
     async fn plan(
         &mut self,
-        mut todo: VecDeque<Candidate>,
+        mut todo: VecDeque<RetryCandidate>,
         latest: &LatestTasks<'_>,
-    ) -> Result<Batch, Error> {
+    ) -> Result<RevivalBatch, Error> {
         let client = self.client;
         let layout = self.layout;
-        let mut batch = Batch::default();
+        let mut batch = RevivalBatch::default();
         let mut exclusion = Exclusion::new(client, layout, latest);
         while !todo.is_empty() {
             let creator = layout.creator(client).await?;
             let mut found = self.read_next(&mut todo, &batch).await?;
             let letters: Vec<_> = found.iter().map(|(_, letter)| letter).collect();
             for admission in exclusion.admit(&letters).await? {
-                let Some((candidate @ (task, motive), letter)) = found.pop_front() else { break };
-                let Claim { mut ops, key } = match admission {
-                    Ok(claim) => claim,
+                let Some((candidate, letter)) = found.pop_front() else { break };
+                let RetryCandidate { task, motive } = candidate;
+                let Reservation { mut ops, key } = match admission {
+                    Ok(reservation) => reservation,
                     Err(reason) => {
                         self.refusals.insert(task, reason);
                         continue;
@@ -339,13 +365,13 @@ impl<'a> Retry<'a> {
                 if !batch.members.is_empty() && batch.bytes > max_batch_bytes(client) {
                     let unused = found.into_iter().map(|(candidate, _)| candidate);
                     let rest = [candidate].into_iter().chain(unused).chain(todo).collect();
-                    return Ok(Batch { rest, ..batch });
+                    return Ok(RevivalBatch { rest, ..batch });
                 }
                 batch.ops.extend(ops);
                 batch.keys.extend(key);
                 let czxid = letter.stat.czxid;
                 let dependents = letter.head.dependents;
-                batch.members.insert(task, Member { motive, czxid, dependents });
+                batch.members.insert(task, Revival { motive, czxid, dependents });
                 todo.extend(self.dependents(task, dependents).await?);
             }
         }
@@ -355,28 +381,31 @@ impl<'a> Retry<'a> {
     /// Takes some candidates from `todo`, and returns those that apply with their dead letters.
     async fn read_next(
         &self,
-        todo: &mut VecDeque<Candidate>,
-        batch: &Batch,
-    ) -> Result<VecDeque<(Candidate, DeadTask)>, Error> {
+        todo: &mut VecDeque<RetryCandidate>,
+        batch: &RevivalBatch,
+    ) -> Result<VecDeque<(RetryCandidate, DeadTask)>, Error> {
         let count = todo.len().min(window(self.client, MAX_IN_FLIGHT));
         let mut candidates: Vec<_> = todo.drain(..count).collect();
-        candidates.retain(|it| !self.handled.contains(it) && !batch.members.contains_key(&it.0));
+        candidates.retain(|candidate| {
+            !self.handled.contains(candidate) && !batch.members.contains_key(&candidate.task)
+        });
         let mut reads = Vec::with_capacity(count);
-        for (task, _) in &candidates {
+        for RetryCandidate { task, .. } in &candidates {
             reads.push(read_dead(self.client, self.layout, task.expand()));
         }
         let mut found = VecDeque::new();
         let mut seen = BTreeSet::new();
-        for (candidate @ (task, motive), letter) in
-            candidates.into_iter().zip(try_join_all(reads).await?)
-        {
+        for (candidate, letter) in candidates.into_iter().zip(try_join_all(reads).await?) {
+            let RetryCandidate { task, motive } = candidate;
             let applies = |letter: &DeadTask| match motive {
                 Motive::Origin(origin) => letter.stat.czxid == origin.czxid,
                 Motive::Input(input) => letter.head.failed_input == Some(input),
             };
-            found.extend(
-                letter.filter(|it| applies(it) && seen.insert(task)).map(|it| (candidate, it)),
-            );
+            if let Some(letter) = letter.filter(applies)
+                && seen.insert(task)
+            {
+                found.push_back((candidate, letter));
+            }
         }
         Ok(found)
     }
@@ -386,7 +415,7 @@ impl<'a> Retry<'a> {
         if letter.cancelled_run().is_some() {
             ensure_server_time(self.client, self.layout).await;
         }
-        let drops_output = matches!(motive, Motive::Origin(it) if it.drops_output)
+        let drops_output = matches!(motive, Motive::Origin(origin) if origin.drops_output)
             || planted(Failpoint::RerunReturnedHandler);
         let mut head = letter.retry_head(drops_output, now(self.client));
         head.options.limit.take_if(|_| planted(Failpoint::RetryDropsLimit));
@@ -398,7 +427,7 @@ impl<'a> Retry<'a> {
         &self,
         input: CompactId,
         range: Option<[CompactId; 2]>,
-    ) -> Result<Vec<Candidate>, Error> {
+    ) -> Result<Vec<RetryCandidate>, Error> {
         let Some([first, last]) = range.filter(|_| !is_planted(self.client, Failpoint::RetryAlone))
         else {
             return Ok(Vec::new());
@@ -417,7 +446,7 @@ impl<'a> Retry<'a> {
             }
         }
         let tasks = tasks.into_iter().filter(|task| *task <= last);
-        let candidates = tasks.map(|task| (task, Motive::Input(input)));
+        let candidates = tasks.map(|task| RetryCandidate { task, motive: Motive::Input(input) });
         Ok(candidates.filter(|candidate| !self.handled.contains(candidate)).collect())
     }
 }

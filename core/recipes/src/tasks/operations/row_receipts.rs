@@ -139,7 +139,8 @@ impl RowReceipts {
         }
         let folders: BTreeSet<_> = paths.iter().map(|path| parent(path)).collect();
         let ancestors: BTreeSet<_> = paths.iter().flat_map(|path| folders_of(path)).collect();
-        let is_new = |it: &&str| missing.contains(*it) && requested.insert((*it).to_owned());
+        let is_new =
+            |folder: &&str| missing.contains(*folder) && requested.insert((*folder).to_owned());
         let mut ops: Vec<_> =
             ancestors.into_iter().filter(is_new).map(|path| creation(creator, path)).collect();
         ops.extend(folders.into_iter().map(|folder| MultiOp::set(folder, "", -1)));

@@ -68,6 +68,15 @@ pub(crate) struct Scan<'a> {
     unreadable: Option<Error>,
 }
 
+/// The next tasks under one parent.
+struct ParentPage {
+    tasks: Vec<CompactId>,
+    /// The numbers that the reply covers.
+    numbers: Range<u64>,
+    /// The parent's stat.
+    stat: Stat,
+}
+
 /// The outcome of one pass over all parents.
 struct Page {
     tasks: BTreeMap<TaskId, Place>,
@@ -331,7 +340,9 @@ impl<'a> Scan<'a> {
             Page { tasks: BTreeMap::new(), numbers: self.numbers.clone(), is_exact: true };
         let mut after = Stat::default();
         for (place, listed) in parents.into_iter().zip(listings) {
-            let Some((tasks, numbers, stat)) = self.skip_unlisted(listed)? else { continue };
+            let Some(ParentPage { tasks, numbers, stat }) = self.skip_unlisted(listed)? else {
+                continue;
+            };
             page.numbers = page.numbers.start.max(numbers.start)..page.numbers.end.min(numbers.end);
             page.tasks.extend(tasks.into_iter().map(|task| (task.expand(), place.clone())));
             after = stat;
@@ -369,12 +380,8 @@ impl<'a> Scan<'a> {
         assigned.chain(finished.chain(waiting).map(|place| (*place, String::new()))).collect()
     }
 
-    /// Lists the next tasks under one parent with one request. Also returns the numbers that the
-    /// reply covers, and the parent's stat.
-    async fn list_parent(
-        &self,
-        place: &Place,
-    ) -> Result<(Vec<CompactId>, Range<u64>, Stat), Error> {
+    /// Lists the next tasks under one parent with one request.
+    async fn list_parent(&self, place: &Place) -> Result<ParentPage, Error> {
         let parent = self.parent(place);
         let Range { start, end } = self.numbers;
         let page_len = u16::try_from(end - start).unwrap_or(u16::MAX).min(self.page_len);
@@ -389,10 +396,10 @@ impl<'a> Scan<'a> {
             if let Some(last) = tasks.last().filter(|_| listing.needs_request()) {
                 let last = last.expand().sequence().clamp(start, end - 1);
                 let covered = if self.is_descending { last..end } else { start..last + 1 };
-                return Ok((tasks, covered, *listing.stat()));
+                return Ok(ParentPage { tasks, numbers: covered, stat: *listing.stat() });
             }
         }
-        Ok((tasks, start..end, *listing.stat()))
+        Ok(ParentPage { tasks, numbers: start..end, stat: *listing.stat() })
     }
 
     /// Stores a listing of the workers' parents, and returns `true` if it has no new one.

@@ -218,17 +218,14 @@ pub(crate) struct AttemptFailure {
 impl AttemptFailure {
     /// Creates a retryable failure without a stack trace.
     pub(crate) fn new(cause: Cause, reason: String, max_attempts: u32) -> AttemptFailure {
-        let trace = String::new();
-        let error_type = None;
-        let delay_ms = None;
         AttemptFailure {
             cause,
             reason,
-            trace,
-            error_type,
+            trace: String::new(),
+            error_type: None,
             retryable: true,
             max_attempts,
-            delay_ms,
+            delay_ms: None,
             is_supervised: false,
         }
     }
@@ -256,9 +253,10 @@ impl HeldTask {
         layout: &Layout,
         worker: &str,
         task: &TaskId,
-        (head, payload): (TaskHead, Bytes),
+        record: (TaskHead, Bytes),
         stat: &Stat,
     ) -> HeldTask {
+        let (head, payload) = record;
         let version = if head.mark().is_some() { MARKED_VERSION } else { stat.version };
         let progress = head.scheduling.progress;
         let state = ClaimState { version, progress, reply_lost: false, deletes_first: false };
@@ -335,7 +333,9 @@ impl HeldTask {
             Settlement::Done(result) => {
                 let head = self.result_head(result, now_ms);
                 let mut ops = result_ops(creator, &self.layout, &self.task, &head, result);
-                ops.extend(progress.then(|| delete_progress(&self.layout, &self.task)));
+                if progress {
+                    ops.push(delete_progress(&self.layout, &self.task));
+                }
                 ops
             }
             Settlement::Forwarded(other) => {
@@ -481,7 +481,7 @@ impl HeldTask {
             _ => commit_settlement(client, &self.layout, &self.task, ops).await.map(drop),
         };
         let Err(error) = outcome else { return Ok(()) };
-        Box::pin(self.recover(client, settlement, &mut state, (error, letter))).await
+        Box::pin(self.recover(client, settlement, &mut state, error, letter)).await
     }
 
     /// Returns the operations of a settlement for a multi that settles other tasks too. Returns
@@ -513,7 +513,7 @@ impl HeldTask {
         settlement: &Settlement,
         error: Error,
     ) -> Result<(), Error> {
-        self.recover(client, settlement, &mut *self.shared.state.lock().await, (error, None)).await
+        self.recover(client, settlement, &mut *self.shared.state.lock().await, error, None).await
     }
 
     /// Returns the operations of a settlement, and the dead letter that they create, if any.
@@ -541,7 +541,8 @@ impl HeldTask {
         client: &Client,
         settlement: &Settlement,
         state: &mut ClaimState,
-        (mut error, mut letter): (Error, Option<Box<DeadHead>>),
+        mut error: Error,
+        mut letter: Option<Box<DeadHead>>,
     ) -> Result<(), Error> {
         let mut backoff = Backoff::new();
         loop {
@@ -600,7 +601,7 @@ impl HeldTask {
     ) -> Result<(), Error> {
         let mut backoff = Backoff::new();
         loop {
-            match Box::pin(marked.end((client, &self.layout), &[], true)).await {
+            match Box::pin(marked.end(client, &self.layout, &[], true)).await {
                 Ok(true) => break,
                 Ok(false) => backoff.wait().await,
                 Err(error) => backoff.retry_on_disconnect(client, error).await?,
@@ -756,8 +757,8 @@ impl HeldTask {
     }
 }
 
-/// Returns the operations that create a task's result, and mark it if it has its own retention.
-/// `master::expiry` explains the mark.
+/// Returns the operations that create a task's result, and flag it if it has its own retention.
+/// `master::expiry` explains the flag.
 fn result_ops(
     creator: &Creator,
     layout: &Layout,
@@ -766,8 +767,10 @@ fn result_ops(
     result: &[u8],
 ) -> Vec<MultiOp> {
     let record = encode(head, result);
-    let is_marked = head.keep > 0;
-    let mut ops = creator.versioned_ops(layout.result(task), record, is_marked.into());
-    ops.extend(is_marked.then(|| MultiOp::set(layout.results(), "", -1)));
+    let is_flagged = head.keep > 0;
+    let mut ops = creator.versioned_ops(layout.result(task), record, is_flagged.into());
+    if is_flagged {
+        ops.push(MultiOp::set(layout.results(), "", -1));
+    }
     ops
 }

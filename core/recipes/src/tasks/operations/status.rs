@@ -227,7 +227,8 @@ impl StateReader {
     ) -> Result<Vec<Option<Stat>>, Error> {
         let StateReader { client, layout, .. } = self;
         let paths = || tasks.iter().map(|task| kind.path(layout, &task.expand())).collect();
-        retry_on_disconnect(client, || read_all(client, paths(), |it| stat_of(client, &it))).await
+        retry_on_disconnect(client, || read_all(client, paths(), |path| stat_of(client, &path)))
+            .await
     }
 
     /// Returns for each of `tasks`, which have no results, whether it has no other record either.

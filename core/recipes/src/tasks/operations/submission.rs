@@ -45,11 +45,11 @@ use crate::tasks::record::{TaskHead, TaskId};
 pub(crate) use admission::{Admission, count_waiting};
 use checkpoint::Checkpoint;
 pub(crate) use enclosed::Enclosed;
-pub(crate) use key::{GuardedKey, Key, check_distinct_keys, complete_keys};
+pub(crate) use key::{GuardedKey, IncompleteKey, Key, check_distinct_keys, complete_keys};
 use marker::Marker;
 use numbering::{LAST_SEQUENCE, numbers_exhausted};
-use recovery::{Fate, Recovery};
-use request::Request;
+use recovery::{Recovery, RequestFate};
+use request::SentRequest;
 pub(crate) use request::created_task;
 pub(crate) use reuse::is_first_attempt;
 use reuse::{Duplicate, Holder, Replacement, Resolution};
@@ -90,6 +90,13 @@ impl SubmittedTask {
     }
 }
 
+/// A task whose key is also that of an earlier task of the batch.
+struct Repeat {
+    index: usize,
+    /// The index of the first task with the key.
+    first: usize,
+}
+
 /// The state of one batch of tasks that is being submitted. Tasks are named by their index.
 pub(crate) struct Submission<'a> {
     client: Client,
@@ -110,14 +117,13 @@ pub(crate) struct Submission<'a> {
     duplicates: VecDeque<usize>,
     /// The holder of each such key, when the key was first read.
     first_holders: BTreeMap<usize, OnceLock<Holder>>,
-    /// The tasks whose key is also that of an earlier task of the batch, each with that task.
-    repeats: Vec<(usize, usize)>,
+    repeats: Vec<Repeat>,
     replacements: BTreeMap<usize, Replacement>,
     row_receipts: RowReceipts,
     /// The tasks that exist because of their key, and whose rows still need receipts.
     adopted: Vec<usize>,
     /// The requests whose reply was lost.
-    lost: Vec<Request>,
+    lost: Vec<SentRequest>,
     /// How many of the tasks in `todo` the queue's quota has room for, as far as it is known.
     admitted: usize,
     /// The maximum number of tasks in one request. It shrinks when the servers are nearly full.
@@ -138,7 +144,8 @@ pub(crate) struct Submission<'a> {
 
 impl<'a> Submission<'a> {
     pub(crate) fn new(
-        (client, layout): (&Client, &'a Layout),
+        client: &Client,
+        layout: &'a Layout,
         sequencer: &'a Sequencer,
         mut items: Vec<(TaskHead, Bytes)>,
     ) -> Result<Submission<'a>, Error> {
@@ -146,7 +153,7 @@ impl<'a> Submission<'a> {
         let guid = unique_id(client);
         let count = items.len();
         for (index, (head, payload)) in items.iter_mut().enumerate() {
-            check_payload_of_batch(layout, (index, count), payload, max_payload(client))?;
+            check_payload_of_batch(layout, index, count, payload, max_payload(client))?;
             head.id = match parent_of(&head.id) {
                 Some(_) => format!("{}/{guid}-{index}", head.id),
                 None => format!("{guid}-{index}"),
@@ -162,9 +169,11 @@ impl<'a> Submission<'a> {
             let first = if key.is_empty() { index } else { *first_use.entry(key).or_insert(index) };
             if first == index {
                 todo.insert(index);
-                unread_keys.extend((!key.is_empty()).then_some(index));
+                if !key.is_empty() {
+                    unread_keys.push(index);
+                }
             } else {
-                repeats.push((index, first));
+                repeats.push(Repeat { index, first });
             }
         }
         Ok(Submission {
@@ -215,9 +224,9 @@ impl<'a> Submission<'a> {
     pub(crate) async fn run(mut self) -> Result<Vec<SubmittedTask>, Error> {
         match self.submit_all().await {
             Ok(()) => {
-                for (index, first) in self.repeats {
+                for Repeat { index, first } in self.repeats {
                     self.tasks[index] =
-                        self.tasks[first].clone().map(|it| SubmittedTask::found(it.id));
+                        self.tasks[first].clone().map(|task| SubmittedTask::found(task.id));
                 }
                 Ok(self.tasks.into_iter().flatten().collect())
             }
@@ -275,7 +284,9 @@ impl<'a> Submission<'a> {
         let used_keys = used_keys?;
         self.unread_keys.clear();
         if !used_keys.is_empty() {
-            used_keys.iter().for_each(|index| _ = self.todo.remove(index));
+            for index in &used_keys {
+                self.todo.remove(index);
+            }
             self.duplicates.extend(used_keys);
             return Ok(());
         }
@@ -334,14 +345,16 @@ impl<'a> Submission<'a> {
         admission: &mut Admission,
         queued_at: Instant,
     ) -> Result<Option<Arc<Marker>>, Error> {
-        let queue = (&self.client, self.layout);
+        let client = &self.client;
+        let layout = self.layout;
         admission
-            .admit_to_backlog(queue, self.todo.len() as u64, self.max_waiting, queued_at)
+            .admit_to_backlog(client, layout, self.todo.len() as u64, self.max_waiting, queued_at)
             .await?;
         if self.duplicates.is_empty() {
             self.max_waiting = 0;
         }
-        self.admitted = admission.admit_to_quota(queue, self.pending_tasks(), queued_at).await?;
+        self.admitted =
+            admission.admit_to_quota(client, layout, self.pending_tasks(), queued_at).await?;
         self.sequencer.markers.get(&self.client, self.layout).await
     }
 
@@ -357,9 +370,12 @@ impl<'a> Submission<'a> {
         let mut unknown = None;
         for (request, fate) in take(&mut self.lost).into_iter().zip(fates) {
             match fate {
-                Fate::Applied(last) => self.record_applied(request, &last),
-                Fate::Absent => self.requeue(request),
-                Fate::Unknown(reason) => (unknown, self.has_written) = (Some(reason), true),
+                RequestFate::Applied(last) => self.record_applied(request, &last),
+                RequestFate::Absent => self.requeue(request),
+                RequestFate::Unknown(reason) => {
+                    unknown = Some(reason);
+                    self.has_written = true;
+                }
             }
         }
         Ok(unknown)
@@ -376,7 +392,9 @@ impl<'a> Submission<'a> {
         let client = &self.client;
         let layout = self.layout;
         let indices: Vec<_> = self.duplicates.iter().take(MAX_KEYS_PER_STEP).copied().collect();
-        indices.iter().for_each(|index| _ = self.first_holders.entry(*index).or_default());
+        for index in &indices {
+            self.first_holders.entry(*index).or_default();
+        }
         let items = &self.items;
         let policies = &self.policies;
         let holders = &self.first_holders;
@@ -403,13 +421,17 @@ impl<'a> Submission<'a> {
             }
             match resolution {
                 Resolution::Existing(task) => self.tasks[index] = Some(SubmittedTask::found(task)),
-                Resolution::Unused => _ = self.todo.insert(index),
+                Resolution::Unused => {
+                    self.todo.insert(index);
+                }
                 Resolution::Expired(key, follows) => {
                     self.items[index].0.scheduling.follows = follows;
                     self.takeovers.insert(index, key);
                     self.todo.insert(index);
                 }
-                Resolution::Replace(it) => _ = self.replacements.insert(index, it),
+                Resolution::Replace(replacement) => {
+                    self.replacements.insert(index, replacement);
+                }
             }
         }
         outcome
@@ -419,7 +441,8 @@ impl<'a> Submission<'a> {
 /// Returns `INVALID_ARGUMENT` if the payload at `index` among `count` exceeds `limit` bytes.
 pub(crate) fn check_payload_of_batch(
     layout: &Layout,
-    (index, count): (usize, usize),
+    index: usize,
+    count: usize,
     payload: &[u8],
     limit: usize,
 ) -> Result<(), Error> {
@@ -467,7 +490,7 @@ mod tests {
             let mut head = TaskHead { attempt: 1, ..TaskHead::default() };
             head.options.key = key;
             let batch = vec![(head, Bytes::new())];
-            let submission = Submission::new((&client, &layout), sequencer, batch).expect("valid");
+            let submission = Submission::new(&client, &layout, sequencer, batch).expect("valid");
             Submission { last, ..submission }.run().await
         };
         let stale = Sequencer::default();

@@ -117,7 +117,7 @@ impl Waiters {
                 let message = format!("task {task} does not exist or was forgotten");
                 return Err(Error::new(NoNode, message).with_path(layout.task(task)));
             };
-            if let Some(letter) = found.marked(task).and_then(|it| it.pending_letter()) {
+            if let Some(letter) = found.marked(task).and_then(|marked| marked.pending_letter()) {
                 return Ok(letter);
             }
             let is_assigned = matches!(found, Location::Assigned { .. });
@@ -128,7 +128,9 @@ impl Waiters {
                 wait_for_watch(client, watch).await?;
             }
             // An assignment that has changed in place may have been marked.
-            if !is_assigned || client.exists(&path).await?.is_none_or(|it| it.czxid != seen.czxid) {
+            if !is_assigned
+                || client.exists(&path).await?.is_none_or(|stat| stat.czxid != seen.czxid)
+            {
                 sleep(SEARCH_DELAY).await;
             }
         }

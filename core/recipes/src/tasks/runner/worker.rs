@@ -105,7 +105,7 @@ impl<'a> AppWorkerBuilder<'a> {
             let schedules = Schedules::new(client.clone(), &app.root);
             schedules.declare_definitions(&app.tasks, declared).await?;
             let layout = Layout::new(&app.root);
-            let declare = || declare_aliases((client, &layout), &app.tasks, &app.aliases);
+            let declare = || declare_aliases(client, &layout, &app.tasks, &app.aliases);
             match retry_on_disconnect(client, declare).await {
                 // Only an operator's commands need them, so a full queue must not stop the worker.
                 Err(error) if classify(&error) == ErrorClass::Rejected => {

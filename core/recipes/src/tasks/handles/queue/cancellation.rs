@@ -29,7 +29,7 @@ use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId, truncate_reason};
 const LOG_TARGET: &str = "pinfold_recipes::tasks::cancellation";
 
 /// The arguments of one call to `TaskQueue::cancel`.
-pub(crate) struct Cancellation<'a> {
+pub(crate) struct CancelCall<'a> {
     pub(crate) client: &'a Client,
     pub(crate) layout: &'a Layout,
     pub(crate) waiters: &'a Waiters,
@@ -37,7 +37,7 @@ pub(crate) struct Cancellation<'a> {
     pub(crate) reason: &'a str,
 }
 
-impl Cancellation<'_> {
+impl CancelCall<'_> {
     /// Cancels the task.
     ///
     /// Returns `true` if this call cancelled the task, and `false` if the task had already finished
@@ -49,7 +49,7 @@ impl Cancellation<'_> {
             match self.layout.keep_acl_fresh(self.client, self.attempt(&by)).await {
                 Ok(Some(false)) => return Ok(false),
                 Ok(Some(true)) => {
-                    let Cancellation { task, reason, layout, .. } = self;
+                    let CancelCall { task, reason, layout, .. } = self;
                     let root = layout.root();
                     tracing::warn!(
                         target: LOG_TARGET,
@@ -83,15 +83,15 @@ impl Cancellation<'_> {
                 (self.layout.task(self.task), String::new(), data, stat)
             }
             Some(Location::Assigned { worker, data, stat }) => {
-                if let Ok(record) = decode::<TaskHead>(&data) {
+                if let Ok((head, payload)) = decode::<TaskHead>(&data) {
                     // A task that has been retried since its cancellation can be cancelled again.
-                    if let Some(mark) = record.0.mark()
+                    if let Some(mark) = head.mark()
                         && (mark.by == by || mark.then != Sequel::Retry)
                     {
                         return Ok(Some(mark.by == by));
                     }
                     if may_mark(self.client, self.layout, &worker, &stat).await? {
-                        match self.mark(&worker, record, &stat, by).await {
+                        match self.mark(&worker, head, payload, &stat, by).await {
                             Ok(()) => return Ok(Some(true)),
                             Err(error) if is_conflict_at(&error, 0) => return Ok(None),
                             Err(error) if !is_refusal(&error) => return Err(error),
@@ -103,7 +103,7 @@ impl Cancellation<'_> {
             }
         };
         let creator = self.layout.creator(self.client).await?;
-        let ops = self.ops(&creator, path, &worker, (&data, &stat), by);
+        let ops = self.ops(&creator, path, &worker, &data, &stat, by);
         match commit_settlement(self.client, self.layout, self.task, ops).await {
             Ok(_) => Ok(Some(true)),
             Err(error) if is_conflict_at(&error, 0) => Ok(None),
@@ -119,14 +119,15 @@ impl Cancellation<'_> {
     async fn mark(
         &self,
         worker: &str,
-        record: (TaskHead, Bytes),
+        head: TaskHead,
+        payload: Bytes,
         stat: &Stat,
         by: &str,
     ) -> Result<(), Error> {
-        let &Cancellation { client, layout, waiters, task, reason } = self;
-        let progress = record.0.scheduling.progress.then(|| delete_progress(layout, task));
+        let &CancelCall { client, layout, waiters, task, reason } = self;
+        let progress = head.scheduling.progress.then(|| delete_progress(layout, task));
         let mark = Mark::new(reason, by, now(client), Sequel::Letter);
-        let mut ops = MarkedTask::new((task, worker), record, stat, mark).write_ops(layout);
+        let mut ops = MarkedTask::new(task, worker, head, payload, stat, mark).write_ops(layout);
         ops.extend(progress);
         commit_settlement(client, layout, task, ops).await?;
         waiters.on_marked(task);
@@ -138,10 +139,10 @@ impl Cancellation<'_> {
         creator: &Creator,
         path: String,
         worker: &str,
-        found: (&Bytes, &Stat),
+        data: &Bytes,
+        stat: &Stat,
         by: &str,
     ) -> Vec<MultiOp> {
-        let (data, stat) = found;
         let cause = Cause::Cancelled;
         let now_ms = now(self.client);
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];

@@ -9,7 +9,7 @@ use pinfold_client::{Error, Outcome};
 
 use crate::base::session::after_partial_write;
 use crate::tasks::handles::queue::purge::PurgeOptions;
-use crate::tasks::handles::queue::{Inner, TaskQueue};
+use crate::tasks::handles::queue::{QueueInner, TaskQueue};
 use crate::tasks::layout::RecordKind;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::model::task::TaskState;
@@ -41,7 +41,7 @@ impl TaskQueue {
         after: Option<&TaskId>,
         limit: usize,
     ) -> Result<Vec<DeadLetter>, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         let floor = after.map_or(0, |task| task.sequence().saturating_add(1));
         let mut listing = Listing::ascending(layout.dead(), PAGE_LEN).starting_at(floor);
         let mut letters = Vec::new();
@@ -70,7 +70,9 @@ impl TaskQueue {
         let mut letters = read_letters(&inner.client, &inner.layout, tasks);
         let mut selected = Vec::new();
         while let Some(letter) = letters.try_next().await? {
-            selected.extend(causes.contains(&letter.cause).then_some(letter.task));
+            if causes.contains(&letter.cause) {
+                selected.push(letter.task);
+            }
         }
         Ok(selected)
     }
@@ -120,7 +122,7 @@ impl TaskQueue {
     /// Unlike separate calls, this does not let a task with several failed inputs fail again in
     /// between.
     pub async fn retry_many(&self, tasks: &[TaskId]) -> Vec<Result<RetryOutcome, Error>> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         retry_many(client, layout, tasks).await
     }
 
@@ -158,7 +160,7 @@ impl TaskQueue {
     /// the order of `tasks`.
     pub async fn replay_many(&self, tasks: &[TaskId]) -> Vec<Result<TaskId, Error>> {
         let inner = self.inner();
-        replay_many((&inner.client, &inner.layout), &inner.discards, tasks).await
+        replay_many(&inner.client, &inner.layout, &inner.discards, tasks).await
     }
 
     /// Replays the dead letters that have one of the given `causes`, and returns the IDs of the new

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::{CreateMode, Error};
 
-use super::{Inner, TaskQueue};
+use super::{QueueInner, TaskQueue};
 use crate::base::payload::encode;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::none_if_missing;
@@ -86,7 +86,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::pause_function`].
     pub async fn function_control(&self, name: &str) -> Result<FunctionControl, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         check_name(name)?;
         retry_on_disconnect(client, || read_control(client, layout, name)).await
     }
@@ -96,7 +96,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::pause`].
     pub async fn function_controls(&self) -> Result<Vec<(String, FunctionControl)>, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || read_controls(client, layout)).await.map(Vec::from_iter)
     }
 
@@ -106,12 +106,12 @@ impl TaskQueue {
     /// Returns the same errors as [`TaskQueue::pause`].
     #[doc(hidden)]
     pub async fn aliases(&self) -> Result<Aliases, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || read_aliases(client, layout)).await
     }
 
     async fn write_setting(&self, name: &str, setting: Setting, data: Bytes) -> Result<(), Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         check_name(name)?;
         let path = layout.function(name, setting);
         retry_on_disconnect(client, || layout.prepare(client)).await?;
@@ -135,7 +135,7 @@ impl TaskQueue {
     }
 
     async fn remove_setting(&self, name: &str, setting: Setting) -> Result<(), Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         check_name(name)?;
         let path = layout.function(name, setting);
         none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)

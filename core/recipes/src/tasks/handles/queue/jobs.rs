@@ -74,7 +74,7 @@ impl TaskQueue {
     /// others are still retried, and the first rejection is returned.
     pub async fn retry_jobs(&self, selection: &JobSelection) -> Result<u64, Error> {
         let jobs = self.select_jobs(selection).await?;
-        let mut tally = Tally::default();
+        let mut tally = BulkTally::default();
         for (job, outcome) in jobs.iter().zip(self.retry_many(&jobs).await) {
             tally.add(outcome.map(|outcome| outcome.is_revived(job)));
         }
@@ -87,7 +87,7 @@ impl TaskQueue {
     /// Returns the same errors as [`TaskQueue::retry_jobs`].
     pub async fn run_now_many(&self, tasks: &[TaskId]) -> Result<u64, Error> {
         let limit = window(&self.session().0, MAX_IN_FLIGHT);
-        let mut tally = Tally::default();
+        let mut tally = BulkTally::default();
         let run_now = |index: usize| self.run_now(&tasks[index]);
         let mut outcomes = stream::iter(0..tasks.len()).map(run_now).buffer_unordered(limit);
         while let Some(outcome) = outcomes.next().await {
@@ -103,16 +103,18 @@ impl TaskQueue {
 
 /// The number of jobs that a bulk operation has changed, and its first error.
 #[derive(Default)]
-struct Tally {
+struct BulkTally {
     count: u64,
     error: Option<Error>,
 }
 
-impl Tally {
+impl BulkTally {
     fn add(&mut self, outcome: Result<bool, Error>) {
         match outcome {
             Ok(has_changed) => self.count += u64::from(has_changed),
-            Err(error) => _ = self.error.get_or_insert(error),
+            Err(error) => {
+                self.error.get_or_insert(error);
+            }
         }
     }
 

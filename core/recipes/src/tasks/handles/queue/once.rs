@@ -4,7 +4,7 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::ConnectionLoss;
 use pinfold_client::{Error, Outcome};
 
-use super::{Inner, TaskQueue};
+use super::{QueueInner, TaskQueue};
 use crate::base::retry::Backoff;
 use crate::base::session::after_partial_write;
 use crate::tasks::model::options::TaskOptions;
@@ -21,10 +21,11 @@ impl TaskQueue {
         tasks: &[(Bytes, TaskOptions)],
         foreign: &[String],
     ) -> Result<Vec<SubmittedTask>, Error> {
-        let Inner { client, layout, sequencer, .. } = &*self.inner();
+        let QueueInner { client, layout, sequencer, .. } = &*self.inner();
         // Reading the receipts must not reorder the parent's calls that share a key.
-        let keys =
-            tasks.iter().filter_map(|(_, it)| Some(format!("{parent}/{}", it.key.as_ref()?)));
+        let keys = tasks
+            .iter()
+            .filter_map(|(_, options)| Some(format!("{parent}/{}", options.key.as_ref()?)));
         let place = sequencer.join(keys.collect(), &[]);
         place.wait().await;
         let own = tasks.iter().map(|(_, options)| &options.receipt);
@@ -68,7 +69,7 @@ impl TaskQueue {
             let known = known.into_iter().zip(existed).map(|(id, existed)| {
                 id.map(|id| SubmittedTask { id, existed: *existed || !has_written })
             });
-            return Ok(known.filter_map(|it| it.or_else(|| created.next())).collect());
+            return Ok(known.filter_map(|task| task.or_else(|| created.next())).collect());
         }
     }
 }

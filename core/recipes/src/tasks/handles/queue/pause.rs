@@ -4,7 +4,7 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::{NoAuth, NoNode, NodeExists};
 use pinfold_client::{Client, CreateMode, Error, EventKind, Watch};
 
-use super::{Inner, TaskQueue};
+use super::{QueueInner, TaskQueue};
 use crate::base::bulk::read_each;
 use crate::base::payload::decode;
 use crate::base::registration::validate_id;
@@ -26,7 +26,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn pause(&self) -> Result<(), Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || layout.prepare(client)).await?;
         let path = layout.paused();
         let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
@@ -42,7 +42,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::pause`].
     pub async fn resume(&self) -> Result<(), Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         let path = layout.paused();
         none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
     }
@@ -52,7 +52,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::pause`].
     pub async fn is_paused(&self) -> Result<bool, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         let path = layout.paused();
         Ok(retry_on_disconnect(client, || client.exists(&path)).await?.is_some())
     }
@@ -67,7 +67,7 @@ impl TaskQueue {
     /// Returns `INVALID_ARGUMENT` if the ID is not a valid znode name, and otherwise the same
     /// errors as [`TaskQueue::pause`].
     pub async fn pause_worker(&self, worker: &str) -> Result<(), Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         validate_id(worker)?;
         let path = layout.paused_worker(worker);
         let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
@@ -90,7 +90,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::pause_worker`].
     pub async fn resume_worker(&self, worker: &str) -> Result<(), Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         validate_id(worker)?;
         let path = layout.paused_worker(worker);
         none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
@@ -116,7 +116,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns the same errors as [`TaskQueue::pause`].
     pub async fn drain(&self) -> Result<QueueCounts, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         drained(client, layout).await?;
         retry_on_disconnect(client, || self.counts()).await
     }

@@ -13,7 +13,7 @@ use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 use serde::Deserialize;
 
-use super::{Inner, TaskQueue};
+use super::{QueueInner, TaskQueue};
 use crate::base::bulk::{self, Batcher, HeadReader, window};
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
@@ -31,7 +31,7 @@ use crate::tasks::operations::marked::{MarkedTask, is_refusal, may_mark, release
 use crate::tasks::operations::retention::{Deletion, is_conflict};
 use crate::tasks::operations::scan::Place;
 use crate::tasks::operations::status::StateReader;
-use crate::tasks::operations::submission::{GuardedKey, Key};
+use crate::tasks::operations::submission::Key;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::{Mark, Sequel};
 use crate::tasks::record::{TaskHead, TaskId};
@@ -111,7 +111,7 @@ impl TaskQueue {
     /// rejects a request for one task, the others are still deleted, and the first rejection is
     /// returned. The outcome is `MaybeApplied` if some tasks were deleted.
     pub async fn purge(&self, options: &PurgeOptions) -> Result<u64, Error> {
-        let Inner { client, layout, discards, .. } = &*self.inner();
+        let QueueInner { client, layout, discards, .. } = &*self.inner();
         let batcher = Batcher::start(client);
         let count = AtomicU64::new(0);
         let reader = StateReader::new(client, layout);
@@ -259,7 +259,12 @@ impl Purge<'_> {
             let deleted =
                 if self.options.is_dry_run { Ok(()) } else { self.batcher.multi(ops).await };
             match deleted {
-                Ok(()) => break key.into_iter().for_each(GuardedKey::applied),
+                Ok(()) => {
+                    if let Some(key) = key {
+                        key.applied();
+                    }
+                    break;
+                }
                 Err(error) if is_conflict(&error, len, &key) => {
                     backoff.wait().await;
                 }
@@ -308,8 +313,8 @@ impl Purge<'_> {
         }
         // Guarding a key is a write, which a dry run must not make.
         let key = if self.options.is_dry_run || marked.is_some() { "" } else { &head.key };
-        let key = Key::guard_own((client, layout), key, task, &head.id).await?;
-        ops.extend(release_key_ops((client, layout), &key, head.follows).await?);
+        let key = Key::guard_own(client, layout, key, task, &head.id).await?;
+        ops.extend(release_key_ops(client, layout, &key, head.follows).await?);
         Ok(Some((ops, key)))
     }
 
@@ -326,7 +331,7 @@ impl Purge<'_> {
             Some(mark) => Mark::new(&mark.reason, &mark.by, mark.at, Sequel::Forget),
             None => Mark::new(PURGED, "", now(self.client), Sequel::Purge),
         };
-        let marked = MarkedTask::new((task, worker), (head, payload), stat, mark);
+        let marked = MarkedTask::new(task, worker, head, payload, stat, mark);
         Ok(may_mark(self.client, self.layout, worker, stat).await?.then_some(marked))
     }
 

@@ -10,7 +10,7 @@ use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{BadArguments, NoAuth};
 use pinfold_client::{Client, Error, ErrorKind};
 
-use super::{Inner, TaskQueue};
+use super::{QueueInner, TaskQueue};
 use crate::base::payload::max_payload;
 use crate::base::retry::retry_on_disconnect;
 use crate::tasks::model::outbox::row::{Row, RowJob};
@@ -52,7 +52,7 @@ pub struct RowOutcomes {
 }
 
 /// A valid row that has no fate yet.
-struct Candidate {
+struct PendingRow {
     /// The position of the row.
     index: usize,
     id: RowId,
@@ -61,10 +61,10 @@ struct Candidate {
 }
 
 struct RowBatch<'a> {
-    queue: &'a Inner,
+    queue: &'a QueueInner,
     epoch: Option<Epoch>,
     /// The candidates, in the order of the rows.
-    pending: VecDeque<Candidate>,
+    pending: VecDeque<PendingRow>,
     outcomes: RowOutcomes,
 }
 
@@ -103,7 +103,7 @@ impl RelayedQueue<'_> {
     /// Returns an error if a request fails.
     pub async fn trim(self, trimmer: &mut Trimmer, excess: u64) -> Result<(), Error> {
         let (client, layout) = self.0.session();
-        trimmer.trim((&client, &layout), excess).await
+        trimmer.trim(&client, &layout, excess).await
     }
 
     /// Returns the time for which every relayed row still has its receipt, if any row was relayed.
@@ -139,14 +139,14 @@ impl TaskQueue {
     /// Returns an error if a request fails.
     #[doc(hidden)]
     pub async fn expire_row_receipts(&self, lifetime: Duration) -> Result<(), Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         expire(client, layout, lifetime).await
     }
 }
 
 impl RowBatch<'_> {
     async fn run(&mut self, rows: &[Row]) -> Result<(), Error> {
-        let Inner { client, layout, .. } = self.queue;
+        let QueueInner { client, layout, .. } = self.queue;
         if client.server_ms().is_none() {
             refresh_server_time(client, layout).await;
         }
@@ -184,7 +184,9 @@ impl RowBatch<'_> {
                 }
             };
             if let Some(fate) = fate {
-                tasks.iter().flatten().for_each(|at| self.set_fate(*at, fate.clone()));
+                for at in tasks.iter().flatten() {
+                    self.set_fate(*at, fate.clone());
+                }
                 self.drop_decided();
             }
             receipts = self.drop_stored().await?;
@@ -198,7 +200,7 @@ impl RowBatch<'_> {
             match RowId::parse(&row.id).and_then(|id| Ok((id, row.decode(now_ms, max_bytes)?))) {
                 Ok((id, job)) => {
                     let max_waiting = row.max_waiting.into();
-                    self.pending.push_back(Candidate { index, id, max_waiting, job });
+                    self.pending.push_back(PendingRow { index, id, max_waiting, job });
                 }
                 Err(error) => self.outcomes.fates[index] = failure(&error),
             }
@@ -210,13 +212,13 @@ impl RowBatch<'_> {
     }
 
     fn drop_decided(&mut self) {
-        self.pending.retain(|it| self.outcomes.fates[it.index] == RowFate::Waits);
+        self.pending.retain(|row| self.outcomes.fates[row.index] == RowFate::Waits);
     }
 
     /// Drops the candidates that have a receipt.
     async fn drop_stored(&mut self) -> Result<RowReceipts, Error> {
-        let Inner { client, layout, .. } = self.queue;
-        let ids: Vec<_> = self.pending.iter().map(|it| &it.id).collect();
+        let QueueInner { client, layout, .. } = self.queue;
+        let ids: Vec<_> = self.pending.iter().map(|row| &row.id).collect();
         let (found, receipts) = RowReceipts::look_up(client, layout, ids.into_iter()).await?;
         for (position, _) in found.into_iter().enumerate().filter(|(_, is_found)| *is_found) {
             self.set_fate(position, RowFate::Found);
@@ -227,9 +229,9 @@ impl RowBatch<'_> {
 
     /// Fails the candidates that depend on a task that does not exist.
     async fn drop_without_inputs(&mut self) -> Result<(), Error> {
-        let Inner { client, layout, .. } = self.queue;
+        let QueueInner { client, layout, .. } = self.queue;
         let mut checks = Vec::new();
-        for (position, Candidate { job, .. }) in self.pending.iter_mut().enumerate() {
+        for (position, PendingRow { job, .. }) in self.pending.iter_mut().enumerate() {
             if job.head.options.links.has_dependencies() {
                 checks.push(async move {
                     let mut task = [(job.head.clone(), job.payload.clone())];
@@ -259,7 +261,7 @@ impl RowBatch<'_> {
         let mut tasks: Vec<Vec<usize>> = Vec::new();
         // For each key, the task that its next row may join, or `None` if that row must wait.
         let mut open: HashMap<&str, Option<usize>> = HashMap::new();
-        for (position, Candidate { job, max_waiting, .. }) in self.pending.iter().enumerate() {
+        for (position, PendingRow { job, max_waiting, .. }) in self.pending.iter().enumerate() {
             let key = job.head.options.key.as_str();
             if let Some(slot) = open.get_mut(key) {
                 *slot = slot.filter(|task| {
@@ -277,13 +279,15 @@ impl RowBatch<'_> {
             let has_room = *max_waiting == 0 || waiting + (tasks.len() as u64) < *max_waiting;
             let task = (has_room && tasks.len() < limit).then_some(tasks.len());
             tasks.extend(task.map(|_| vec![position]));
-            open.extend((!key.is_empty()).then_some((key, task)));
+            if !key.is_empty() {
+                open.insert(key, task);
+            }
         }
         tasks
     }
 
     async fn submit(&self, tasks: &[Vec<usize>], mut receipts: RowReceipts) -> Result<(), Error> {
-        let Inner { client, layout, sequencer, .. } = self.queue;
+        let QueueInner { client, layout, sequencer, .. } = self.queue;
         let mut records = Vec::new();
         let mut policies = Vec::new();
         for rows in tasks {
@@ -292,7 +296,7 @@ impl RowBatch<'_> {
             policies.push(*policy);
             receipts.push(layout, rows.iter().map(|at| &self.pending[*at].id));
         }
-        let submission = Submission::new((client, layout), sequencer, records)?;
+        let submission = Submission::new(client, layout, sequencer, records)?;
         submission.with_key_policies(policies).with_row_receipts(receipts).run().await.map(drop)
     }
 
@@ -306,7 +310,7 @@ impl RowBatch<'_> {
             return Err(error);
         } else {
             // The ACL of one key or its task may be the cause, and an operator can change it.
-            self.pending.retain(|it| it.job.head.options.key != key);
+            self.pending.retain(|row| row.job.head.options.key != key);
             self.outcomes.error = Some(error);
         }
         Ok(())

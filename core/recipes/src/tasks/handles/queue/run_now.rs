@@ -3,7 +3,7 @@
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::{Client, Error, MultiOp};
 
-use super::{Inner, TaskQueue};
+use super::{QueueInner, TaskQueue};
 use crate::base::bulk;
 use crate::base::payload::{decode, encode};
 use crate::base::retry::Backoff;
@@ -25,7 +25,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn run_now(&self, task: &TaskId) -> Result<bool, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let QueueInner { client, layout, .. } = &*self.inner();
         ensure_server_time(client, layout).await;
         let mut backoff = Backoff::new();
         let mut may_have_written = false;

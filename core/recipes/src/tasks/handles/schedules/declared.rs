@@ -102,7 +102,7 @@ impl Schedules {
             }
         }
         for ScheduleDefinition { name, former_names, .. } in schedules {
-            for former in former_names.iter().filter(|it| !wanted.contains_key(it.as_str())) {
+            for former in former_names.iter().filter(|name| !wanted.contains_key(name.as_str())) {
                 self.rename(former, name, tasks).await?;
             }
         }

@@ -93,7 +93,10 @@ impl Schedules {
     pub async fn describe(&self) -> Result<Vec<ScheduleInfo>, Error> {
         let records = retry_on_disconnect(&self.client, || self.read_all()).await?;
         let now_ms = now(&self.client);
-        Ok(records.into_iter().map(|(name, it)| ScheduleInfo::new(name, it, now_ms)).collect())
+        Ok(records
+            .into_iter()
+            .map(|(name, record)| ScheduleInfo::new(name, record, now_ms))
+            .collect())
     }
 }
 

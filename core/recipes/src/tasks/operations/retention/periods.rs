@@ -57,7 +57,9 @@ impl Periods {
             match self.compare(&client, layout).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => backoff.reset(),
-                Err(error) => _ = backoff.retry_across_sessions(&mut client, error).await?,
+                Err(error) => {
+                    backoff.retry_across_sessions(&mut client, error).await?;
+                }
             }
         }
     }

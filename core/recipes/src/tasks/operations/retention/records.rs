@@ -103,7 +103,8 @@ impl RetentionSweep {
         kind: RecordKind,
         wanted: impl Fn(&Record) -> bool,
     ) -> Result<(), Error> {
-        let mut unread = records.iter_mut().filter(|it| it.head.is_none() && wanted(it));
+        let mut unread =
+            records.iter_mut().filter(|record| record.head.is_none() && wanted(record));
         loop {
             let mut reads = Vec::new();
             let mut bytes = 0;
@@ -132,10 +133,10 @@ impl RetentionSweep {
         task: &TaskId,
         record: &RecordHead,
     ) -> Result<Deletion, Error> {
-        let queue = (&self.client, &self.layout);
-        let key = Key::guard_own(queue, record.key(), task, &record.id).await?;
+        let key =
+            Key::guard_own(&self.client, &self.layout, record.key(), task, &record.id).await?;
         let follows = record.task.as_ref().and_then(|task| task.follows);
-        Ok((release_key_ops(queue, &key, follows).await?, key))
+        Ok((release_key_ops(&self.client, &self.layout, &key, follows).await?, key))
     }
 
     /// Returns the operation that deletes the receipt of a dead letter. A result keeps its receipt.
@@ -173,7 +174,8 @@ impl RetentionSweep {
             || (kind == RecordKind::Dead && self.has_children(&self.layout.receipts()).await?);
         self.read_heads(&mut records, kind, |_| needs_heads).await?;
         for records in records.chunks(batch_window(&self.client)) {
-            let deletions = join_all(records.iter().map(|it| self.deletion(it, kind))).await;
+            let deletions =
+                join_all(records.iter().map(|record| self.deletion(record, kind))).await;
             let mut ops = Vec::new();
             let mut bytes = 0;
             let mut tasks = Vec::new();
@@ -213,7 +215,9 @@ impl RetentionSweep {
         }
         self.read_heads(&mut records, kind, |_| true).await?;
         for records in records.chunks(batch_window(&self.client)) {
-            for outcome in join_all(records.iter().map(|it| self.delete_key(it, kind))).await {
+            for outcome in
+                join_all(records.iter().map(|record| self.delete_key(record, kind))).await
+            {
                 match outcome {
                     Err(error) if classify(&error) == ErrorClass::Rejected => {
                         deleted.rejection.get_or_insert(error);
@@ -239,7 +243,11 @@ impl RetentionSweep {
             ops.extend(key_ops);
             let len = ops.len();
             match self.client.multi(ops).await {
-                Ok(_) => key.into_iter().for_each(GuardedKey::applied),
+                Ok(_) => {
+                    if let Some(key) = key {
+                        key.applied();
+                    }
+                }
                 Err(error) if is_conflict_at(&error, record_at) => {}
                 Err(error)
                     if error.op_index() > Some(record_at) && is_conflict(&error, len, &key) =>
@@ -278,7 +286,9 @@ impl RetentionSweep {
         match self.client.multi(self.check.iter().cloned().chain(ops).collect()).await {
             Ok(_) => {
                 deleted.count += tasks.len() as u64;
-                keys.into_iter().flatten().for_each(GuardedKey::applied);
+                for key in keys.into_iter().flatten() {
+                    key.applied();
+                }
             }
             Err(error) => {
                 drop(keys);

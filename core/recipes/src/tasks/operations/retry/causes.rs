@@ -40,6 +40,12 @@ pub(crate) struct Origin {
     pub(crate) drops_output: bool,
 }
 
+/// The task at the start of a chain of failures.
+pub(crate) struct FirstFailure {
+    pub(crate) task: CompactId,
+    pub(crate) stays_cancelled: bool,
+}
+
 /// The search for the causes of some tasks' failures.
 #[derive(Default)]
 pub(crate) struct Causes {
@@ -66,8 +72,12 @@ impl Causes {
     pub(crate) fn add(&mut self, task: CompactId, fate: Fate) {
         match fate {
             Fate::Alive => {}
-            Fate::Expired => _ = self.expired.insert(task),
-            Fate::Discarded => _ = self.discarded.insert(task),
+            Fate::Expired => {
+                self.expired.insert(task);
+            }
+            Fate::Discarded => {
+                self.discarded.insert(task);
+            }
             Fate::Dead(dead) => {
                 let mut inputs = dead.needed_inputs();
                 inputs.retain(|input| !dead.accepts_failure_of(*input));
@@ -81,7 +91,7 @@ impl Causes {
                 };
                 if self.may_revive(task, &letter) {
                     let needed = letter.inputs.iter().chain(&letter.results);
-                    self.unread.extend(needed.filter(|it| self.seen.insert(**it)));
+                    self.unread.extend(needed.filter(|input| self.seen.insert(**input)));
                 }
                 self.letters.insert(task, letter);
             }
@@ -135,22 +145,23 @@ impl Causes {
             || letter
                 .results
                 .iter()
-                .any(|it| self.expired.contains(it) || self.discarded.contains(it))
+                .any(|input| self.expired.contains(input) || self.discarded.contains(input))
     }
 
     /// Returns the input whose revival revives `task`. An input that has failed again since does
     /// not know of the task any more.
     fn reviver(&self, task: CompactId) -> Option<CompactId> {
         let letter = self.letters.get(&task)?;
-        letter
-            .failed_input
-            .filter(|it| self.letters.get(it).is_some_and(|it| it.czxid < letter.czxid))
+        letter.failed_input.filter(|input| {
+            self.letters.get(input).is_some_and(|failed| failed.czxid < letter.czxid)
+        })
     }
 
-    /// Returns the task whose failure has led to that of `task`, and whether it stays cancelled.
-    /// Returns `None` if `task` has no dead letter.
-    pub(crate) fn first_failure(&self, task: CompactId) -> Option<(CompactId, bool)> {
+    /// Returns the task whose failure has led to that of `task`, or `None` if `task` has no dead
+    /// letter.
+    pub(crate) fn first_failure(&self, task: CompactId) -> Option<FirstFailure> {
         let first = std::iter::successors(Some(task), |task| self.reviver(*task)).last()?;
-        Some((first, !self.may_revive(first, self.letters.get(&first)?)))
+        let stays_cancelled = !self.may_revive(first, self.letters.get(&first)?);
+        Some(FirstFailure { task: first, stays_cancelled })
     }
 }

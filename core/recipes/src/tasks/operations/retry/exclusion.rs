@@ -23,7 +23,7 @@ use crate::tasks::record::compact::CompactId;
 
 /// The permission to revive a task.
 #[derive(Default)]
-pub(super) struct Claim {
+pub(super) struct Reservation {
     /// The operations that give the task its key or its schedule.
     pub(super) ops: Vec<MultiOp>,
     /// The state of the key on which `ops` rest. It must be kept until they have been sent.
@@ -31,7 +31,7 @@ pub(super) struct Claim {
 }
 
 /// A claim, or else the unfinished task that stands in its way.
-type Contest = Result<Claim, TaskId>;
+type Contest = Result<Reservation, TaskId>;
 
 /// The keys and schedules that the tasks of one multi take.
 pub(super) struct Exclusion<'a> {
@@ -56,21 +56,23 @@ impl<'a> Exclusion<'a> {
     pub(super) async fn admit(
         &mut self,
         letters: &[&DeadTask],
-    ) -> Result<Vec<Result<Claim, String>>, Error> {
+    ) -> Result<Vec<Result<Reservation, String>>, Error> {
         let paths: Vec<_> = letters.iter().map(|letter| self.exclusive_path(letter)).collect();
         // Only the first task with each key or schedule can get it.
         let mut seen = HashSet::new();
         let mut contests = Vec::with_capacity(letters.len());
         for (letter, path) in letters.iter().zip(&paths) {
-            let is_first =
-                path.as_ref().is_some_and(|it| !self.holders.contains_key(it) && seen.insert(it));
+            let is_first = path
+                .as_ref()
+                .is_some_and(|path| !self.holders.contains_key(path) && seen.insert(path));
             contests.push(OptionFuture::from(is_first.then(|| self.contest(letter))));
         }
         let contests = join_all(contests).await;
         let mut admissions = Vec::with_capacity(letters.len());
         for ((letter, path), contest) in letters.iter().zip(paths).zip(contests) {
             let holder = path.as_ref().and_then(|path| self.holders.get(path)).cloned();
-            let contest = contest.transpose()?.or(holder.map(Err)).unwrap_or(Ok(Claim::default()));
+            let contest =
+                contest.transpose()?.or(holder.map(Err)).unwrap_or(Ok(Reservation::default()));
             let holder = match &contest {
                 Ok(claim) => (!claim.ops.is_empty()).then_some(&letter.task),
                 Err(holder) => Some(holder),
@@ -111,7 +113,7 @@ impl<'a> Exclusion<'a> {
             let Some((key, holder)) = Key::read_with_task(client, layout, name).await? else {
                 let creator = layout.creator(client).await?;
                 let ops = vec![Key::create_op(&creator, layout, name, id, &letter.task)];
-                return Ok(Ok(Claim { ops, key: None }));
+                return Ok(Ok(Reservation { ops, key: None }));
             };
             if let Some(holder) = holder.filter(|holder| *holder != letter.task)
                 && let Some(found) = locate(client, layout, &holder).await?
@@ -128,7 +130,10 @@ impl<'a> Exclusion<'a> {
                 }
             }
             if let Some(key) = key.guard(client, layout).await? {
-                return Ok(Ok(Claim { ops: key.transfer_ops(id, &letter.task), key: Some(key) }));
+                return Ok(Ok(Reservation {
+                    ops: key.transfer_ops(id, &letter.task),
+                    key: Some(key),
+                }));
             }
         }
     }
@@ -136,9 +141,10 @@ impl<'a> Exclusion<'a> {
     async fn contest_schedule(&self, letter: &DeadTask) -> Result<Contest, Error> {
         let client = self.client;
         let layout = self.layout;
-        let Some((name, mut record, stat)) = exclusive_schedule(client, layout, letter).await?
+        let Some(ExclusiveSchedule { name, mut record, stat }) =
+            exclusive_schedule(client, layout, letter).await?
         else {
-            return Ok(Ok(Claim::default()));
+            return Ok(Ok(Reservation::default()));
         };
         self.latest.include_changes(stat.mzxid).await?;
         if let Some(holder) = self.latest.unfinished(name, &mut record).await?
@@ -148,7 +154,7 @@ impl<'a> Exclusion<'a> {
         }
         record.head.retried = CompactId::of(&letter.task);
         let ops = vec![MultiOp::set(layout.schedule(name), record.data(), stat.version)];
-        Ok(Ok(Claim { ops, key: None }))
+        Ok(Ok(Reservation { ops, key: None }))
     }
 }
 
@@ -156,17 +162,23 @@ fn key_of(letter: &DeadTask) -> &str {
     letter.head.task.as_ref().map_or("", |task| &task.options.key)
 }
 
-/// Returns the name, the record and the stat of the schedule that has submitted the task of
-/// `letter`, if its runs must not overlap.
+/// A schedule whose runs must not overlap.
+pub(crate) struct ExclusiveSchedule<'a> {
+    name: &'a str,
+    record: ScheduleRecord,
+    stat: Stat,
+}
+
+/// Returns the schedule that has submitted the task of `letter`, if its runs must not overlap.
 pub(crate) async fn exclusive_schedule<'a>(
     client: &Client,
     layout: &Layout,
     letter: &'a DeadTask,
-) -> Result<Option<(&'a str, ScheduleRecord, Stat)>, Error> {
+) -> Result<Option<ExclusiveSchedule<'a>>, Error> {
     let Some(name) = schedule_of(&letter.head.id) else { return Ok(None) };
     let found = none_if_missing(client.get(&layout.schedule(name)).await)?;
     Ok(found.and_then(|(data, stat)| {
         let record = ScheduleRecord::read(&data, &stat).ok()?;
-        (record.overlap() == Overlap::Skip).then_some((name, record, stat))
+        (record.overlap() == Overlap::Skip).then_some(ExclusiveSchedule { name, record, stat })
     }))
 }

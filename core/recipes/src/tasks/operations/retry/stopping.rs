@@ -6,7 +6,7 @@
 use pinfold_client::{Client, Error, Outcome};
 
 use super::RetryOutcome;
-use super::exclusion::{Claim, Exclusion};
+use super::exclusion::{Exclusion, Reservation};
 use crate::base::bulk;
 use crate::base::retry::Backoff;
 use crate::base::session::after_partial_write;
@@ -14,7 +14,6 @@ use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::operations::overlap::LatestTasks;
-use crate::tasks::operations::submission::GuardedKey;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::mark::Sequel;
 
@@ -49,15 +48,18 @@ async fn attempt(
 ) -> Result<RetryOutcome, Error> {
     let found = none_if_unreadable(locate(client, layout, task).await)?.flatten();
     if let Some(by) = doubted
-        && found.as_ref().and_then(|it| it.letter(task)).is_none_or(|it| it.head.by != *by)
+        && found
+            .as_ref()
+            .and_then(|found| found.letter(task))
+            .is_none_or(|letter| letter.head.by != *by)
     {
         return Ok(RetryOutcome::Revived);
     }
-    let marked = found.and_then(|found| found.marked(task));
-    let Some((letter, mut marked)) = marked.and_then(|it| Some((it.pending_letter()?, it))) else {
+    let Some(mut marked) = found.and_then(|found| found.marked(task)) else {
         return Ok(RetryOutcome::NotFailed);
     };
-    let Claim { mut ops, key } =
+    let Some(letter) = marked.pending_letter() else { return Ok(RetryOutcome::NotFailed) };
+    let Reservation { mut ops, key } =
         match Exclusion::new(client, layout, latest).admit(&[&letter]).await?.pop() {
             Some(Err(reason)) => return Ok(RetryOutcome::Refused(reason)),
             admission => admission.and_then(Result::ok).unwrap_or_default(),
@@ -69,6 +71,8 @@ async fn attempt(
             *doubted = Some(marked.mark.by);
         }
     })?;
-    key.into_iter().for_each(GuardedKey::applied);
+    if let Some(key) = key {
+        key.applied();
+    }
     Ok(RetryOutcome::Revived)
 }

@@ -96,12 +96,14 @@ pub(crate) async fn expire(
     let cutoff_ms = now_ms.saturating_sub_unsigned(millis(lifetime));
     let held_cutoff_ms = cutoff_ms.saturating_sub_unsigned(millis(HELD_LIFETIME));
     let old_children = async |parent: &str| {
-        let old = read_children(client, parent).await?.into_iter();
-        Ok::<_, Error>(Vec::from_iter(old.filter(|(_, it)| it.mtime < cutoff_ms).map(|it| it.0)))
+        let children = read_children(client, parent).await?.into_iter();
+        let old = children.filter(|(_, stat)| stat.mtime < cutoff_ms);
+        Ok::<_, Error>(Vec::from_iter(old.map(|(path, _)| path)))
     };
     let mut removal = Removal::new(client, layout);
     for period in old_children(&top).await? {
-        let folders = stream::iter(old_children(&period).await?).map(|it| read_folder(client, it));
+        let folders =
+            stream::iter(old_children(&period).await?).map(|folder| read_folder(client, folder));
         let mut folders = folders.buffered(window(client, MAX_FOLDERS_IN_FLIGHT));
         while let Some((folder, mut receipts)) = folders.try_next().await? {
             receipts.retain(|(_, stat)| match RowState::of(stat) {
@@ -127,7 +129,8 @@ impl Trimmer {
     /// Removes the released receipts among the oldest `excess` znodes.
     pub(crate) async fn trim(
         &mut self,
-        (client, layout): (&Client, &Layout),
+        client: &Client,
+        layout: &Layout,
         excess: u64,
     ) -> Result<(), Error> {
         self.trim_older_than(client, layout, excess, Duration::ZERO).await.map(drop)
@@ -164,8 +167,9 @@ impl Trimmer {
                     receipts.sort_unstable_by_key(|(_, stat)| stat.czxid);
                     receipts.truncate(excess.min(count) as usize);
                     receipts.retain(|(_, stat)| is_old(stat));
-                    receipts
-                        .retain(|it| ignores_holds || RowState::of(&it.1) == RowState::Released);
+                    receipts.retain(|(_, stat)| {
+                        ignores_holds || RowState::of(stat) == RowState::Released
+                    });
                     excess = excess.saturating_sub(count + 1);
                     removed += receipts.len();
                     removal.add(folder, receipts).await?;

@@ -75,7 +75,7 @@ impl Probe<'_> {
         let task = (head, payload);
         match self
             .admission
-            .admit_to_quota((self.client, self.layout), once(&task), Instant::now())
+            .admit_to_quota(self.client, self.layout, once(&task), Instant::now())
             .await
         {
             Ok(_) => Ok(QuotaVerdict::Fits),

@@ -25,7 +25,7 @@ pub(crate) async fn commit_settlement(
     let commit = |ops| commit_despite_progress(client, layout.progress_of(task), ops);
     let Some(letter) = find_dead_letter(layout, task, &ops) else { return commit(ops).await };
     let results =
-        Box::pin(commit_with_failure_task((client, layout), (task, &letter), ops, commit)).await?;
+        Box::pin(commit_with_failure_task(client, layout, task, &letter, ops, commit)).await?;
     log_dead_letter(layout, task, &letter);
     Ok(results)
 }
@@ -92,7 +92,8 @@ pub(crate) async fn expire_waiting_task(
     client: &Client,
     layout: &Layout,
     check: Option<MultiOp>,
-    (task, version): (&TaskId, i32),
+    task: &TaskId,
+    version: i32,
 ) -> Result<(), Error> {
     let path = layout.task(task);
     let found = none_if_missing(bulk::get(client, &path).await)?;

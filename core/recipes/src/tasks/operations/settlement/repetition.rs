@@ -1,7 +1,7 @@
 //! Repeats a settlement that the servers reject for lack of room or permission.
 //!
 //! A handler must not run again merely because its outcome could not be stored. The worker keeps
-//! the outcome and the assignment, and marks the assignment so that no master revokes it when its
+//! the outcome and the assignment, and flags the assignment so that no master revokes it when its
 //! time limit passes.
 
 use std::pin::pin;
@@ -70,7 +70,7 @@ impl HeldTask {
         let _repeating = self.shared.repetition.lock().await;
         let mut backoff = Backoff::new();
         let mut give_up = pin!(give_up);
-        let mut is_marked = false;
+        let mut is_flagged = false;
         loop {
             let error = match self.settle_again(client, settlement).await {
                 Err(error) if self.is_worth_repeating(settlement, &error) => error,
@@ -81,7 +81,7 @@ impl HeldTask {
                 let worker = &self.worker;
                 tracing::warn!(%error, %task, worker, "cannot store an outcome; retrying");
             }
-            is_marked = is_marked || self.mark_ended(client).await;
+            is_flagged = is_flagged || self.flag_ended(client).await;
             tokio::select! {
                 biased;
                 () = &mut give_up => return Err(error),
@@ -94,7 +94,7 @@ impl HeldTask {
     async fn settle_again(&self, client: &Client, settlement: &Settlement) -> Result<(), Error> {
         let mut state = self.shared.state.lock().await;
         state.deletes_first = true;
-        // `mark_ended` changes the version, so only the czxid identifies the assignment.
+        // `flag_ended` changes the version, so only the czxid identifies the assignment.
         match self.read_claim_status(client, settlement, &mut state).await? {
             ClaimStatus::Held => {}
             ClaimStatus::Cancelled(marked) => {
@@ -110,14 +110,14 @@ impl HeldTask {
         let (ops, letter) = self.plan(&creator, client, settlement, &state);
         match commit_settlement(client, &self.layout, &self.task, ops).await {
             Ok(_) => Ok(()),
-            Err(error) => self.recover(client, settlement, &mut state, (error, letter)).await,
+            Err(error) => self.recover(client, settlement, &mut state, error, letter).await,
         }
     }
 
     /// Records in the assignment that its handler has returned. Returns `false` if the write fails.
     ///
     /// The flag `ended` replaces `offer` or `ordinary` and is no longer, so it needs no room.
-    async fn mark_ended(&self, client: &Client) -> bool {
+    async fn flag_ended(&self, client: &Client) -> bool {
         let mut state = self.shared.state.lock().await;
         if is_planted(client, Failpoint::HideEndedAttempt) {
             return true;

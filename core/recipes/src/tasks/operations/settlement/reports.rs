@@ -126,7 +126,9 @@ impl HeldTask {
             let outcome = self.write_report(&client, &mut state, &data).await;
             drop(state);
             match reply {
-                Some(reply) => drop(reply.send(outcome)),
+                Some(reply) => {
+                    let _ = reply.send(outcome);
+                }
                 None => {
                     self.shared.reports.lock().error = outcome.err();
                     sleep(BACKGROUND_INTERVAL).await;
@@ -150,7 +152,7 @@ impl HeldTask {
         let mut form = Form::Whole;
         loop {
             let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
-            let ops = self.progress_ops(&creator, state, progress_exists, client, (data, form));
+            let ops = self.progress_ops(&creator, state, progress_exists, client, data, form);
             let Err(error) = bulk::multi(client, ops).await else {
                 state.version += i32::from(!state.progress);
                 state.progress = true;
@@ -186,7 +188,8 @@ impl HeldTask {
         state: &ClaimState,
         progress_exists: bool,
         client: &Client,
-        (data, form): (&[u8], Form),
+        data: &[u8],
+        form: Form,
     ) -> Vec<MultiOp> {
         let path = self.path();
         let version = state.version;

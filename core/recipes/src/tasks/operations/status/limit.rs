@@ -27,7 +27,7 @@ pub(super) async fn read_usage(
 ) -> Result<LimitUsage, Error> {
     let limit = &counted.limit;
     let mut usage = LimitUsage::default();
-    let counts = |key: &String| counted.keys().any(|it| it == key);
+    let counts = |key: &String| counted.keys().any(|counted_key| counted_key == key);
     if limit.max_starts > 0
         && let Some((data, stat)) =
             none_if_unreadable(client.get(&layout.window(&limit.key, limit.period_ms)).await)?
@@ -83,7 +83,9 @@ async fn list_assignments(
         let mut names = none_if_unreadable(listing)?.unwrap_or_default();
         names.truncate(room);
         room -= names.len();
-        lists.extend((!names.is_empty()).then_some((worker, names)));
+        if !names.is_empty() {
+            lists.push((worker, names));
+        }
     }
     Ok(lists)
 }

@@ -68,7 +68,8 @@ impl Admission {
     /// Returns `QUEUE_FULL` if more than `max_waiting` tasks would be waiting.
     pub(super) async fn admit_to_backlog(
         &mut self,
-        (client, layout): (&Client, &Layout),
+        client: &Client,
+        layout: &Layout,
         count: u64,
         max_waiting: u64,
         queued_at: Instant,
@@ -116,7 +117,8 @@ impl Admission {
     /// Returns `QUOTA_EXCEEDED` if the first task would use the reserve of a hard quota.
     pub(crate) async fn admit_to_quota(
         &mut self,
-        (client, layout): (&Client, &Layout),
+        client: &Client,
+        layout: &Layout,
         tasks: impl Iterator<Item = &(TaskHead, Bytes)>,
         queued_at: Instant,
     ) -> Result<usize, Error> {

@@ -19,7 +19,7 @@ impl Submission<'_> {
         let tasks: Vec<_> = self.adopted.iter().map(|index| &self.items[*index]).collect();
         let admitted = turn
             .admission
-            .admit_to_quota((client, layout), tasks.into_iter(), Instant::now())
+            .admit_to_quota(client, layout, tasks.into_iter(), Instant::now())
             .await?;
         drop(turn);
         let creator = layout.creator(client).await?;

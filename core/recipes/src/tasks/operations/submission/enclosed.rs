@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
 
-use super::key::{GuardedKey, complete_keys};
+use super::key::{GuardedKey, IncompleteKey, complete_keys};
 use super::new_task_path;
 use super::request::created_task;
 use super::reuse::{Duplicate, Replacement, Resolution};
@@ -29,8 +29,11 @@ impl Enclosed {
     ///
     /// `guards_key` is whether a new key gets a guard, which the client's default ACL can deny.
     pub(crate) async fn plan(
-        (client, layout): (&Client, &Layout),
-        (head, payload, policy): (&TaskHead, &Bytes, KeyPolicy),
+        client: &Client,
+        layout: &Layout,
+        head: &TaskHead,
+        payload: &Bytes,
+        policy: KeyPolicy,
         guards_key: bool,
         ops: &mut Vec<MultiOp>,
     ) -> Result<Enclosed, Error> {
@@ -53,8 +56,8 @@ impl Enclosed {
                 key.take_over(&head.id, ops)
             }
             Resolution::Unused => {
-                let key = (layout.key(&head.options.key), head.id.as_str());
-                GuardedKey::create(&creator, client, key, guards_key, ops)
+                let key_path = layout.key(&head.options.key);
+                GuardedKey::create(&creator, client, key_path, &head.id, guards_key, ops)
             }
         };
         ops.push(creator.new_task_op(path, &head, payload));
@@ -67,10 +70,9 @@ impl Enclosed {
             Enclosed::Nothing => {}
             Enclosed::Replaced(key) => key.applied(),
             Enclosed::NewKey(key, id) => {
-                complete_keys(
-                    client,
-                    Vec::from_iter(created_task(results).map(|it| (key, id, it))),
-                );
+                if let Ok(task) = created_task(results) {
+                    complete_keys(client, vec![IncompleteKey { key, id, task }]);
+                }
             }
         }
     }

@@ -112,7 +112,8 @@ impl Key {
         if let Some(task) = &task
             && let Some(key) = self.guard(client, layout).await?
         {
-            complete_keys(client, vec![(key, self.head.id.clone(), task.clone())]);
+            let key = IncompleteKey { key, id: self.head.id.clone(), task: task.clone() };
+            complete_keys(client, vec![key]);
         }
         Ok(task)
     }
@@ -135,7 +136,8 @@ impl Key {
 
     /// Reads and guards `key` if it belongs to `task`, whose submission ID is `id`.
     pub(crate) async fn guard_own(
-        (client, layout): (&Client, &Layout),
+        client: &Client,
+        layout: &Layout,
         key: &str,
         task: &TaskId,
         id: &str,
@@ -171,7 +173,9 @@ impl Key {
             if classify(&error) != ErrorClass::Rejected {
                 return Err(error);
             }
-            key.guard.take().into_iter().for_each(|guard| guard.znode.forget());
+            if let Some(guard) = key.guard.take() {
+                guard.znode.forget();
+            }
             if error.is(NoNode) {
                 return Ok(None);
             }
@@ -184,7 +188,7 @@ impl Key {
 
 /// A guard's znode, and its share of [`MAX_GUARD_BYTES`].
 #[derive(Debug)]
-struct Guard {
+struct KeyGuard {
     znode: OwnedZnode,
     _share: OwnedSemaphorePermit,
 }
@@ -198,11 +202,12 @@ impl Default for GuardBytes {
     }
 }
 
-impl Guard {
+impl KeyGuard {
     /// Names a guard of the key at `path`. Returns `None` if the session has too many, or if its
     /// default ACL would let it create the guard but not delete it.
-    fn reserve(client: &Client, path: &str) -> Option<Guard> {
-        let only_creates = |it: &Acl| it.perms & (Perms::CREATE | Perms::DELETE) == Perms::CREATE;
+    fn reserve(client: &Client, path: &str) -> Option<KeyGuard> {
+        let only_creates =
+            |entry: &Acl| entry.perms & (Perms::CREATE | Perms::DELETE) == Perms::CREATE;
         if client.options().default_acl.iter().any(only_creates)
             || is_planted(client, Failpoint::UnguardedKey)
         {
@@ -210,7 +215,7 @@ impl Guard {
         }
         let bytes = u32::try_from(path.len() + GUARD_NAME_BYTES).ok()?;
         let share = client.session_local::<GuardBytes>().0.clone().try_acquire_many_owned(bytes);
-        Some(Guard { _share: share.ok()?, znode: OwnedZnode::reserve(client, path) })
+        Some(KeyGuard { _share: share.ok()?, znode: OwnedZnode::reserve(client, path) })
     }
 }
 
@@ -221,7 +226,7 @@ impl Guard {
 pub(crate) struct GuardedKey {
     path: String,
     version: i32,
-    guard: Option<Guard>,
+    guard: Option<KeyGuard>,
     /// The names of all guards of the key, including those of other clients.
     children: Vec<String>,
 }
@@ -233,7 +238,7 @@ impl GuardedKey {
 
     /// Names a guard if the client may have one, and returns the path that the caller must create.
     fn add_guard(&mut self, client: &Client) -> Option<&str> {
-        self.guard = Guard::reserve(client, &self.path);
+        self.guard = KeyGuard::reserve(client, &self.path);
         self.guard_path()
     }
 
@@ -242,7 +247,8 @@ impl GuardedKey {
     pub(super) fn create(
         creator: &Creator,
         client: &Client,
-        (path, id): (String, &str),
+        path: String,
+        id: &str,
         is_guarded: bool,
         ops: &mut Vec<MultiOp>,
     ) -> GuardedKey {
@@ -279,7 +285,9 @@ impl GuardedKey {
 
     /// Drops the key after its transfer or deletion has been applied, which has deleted the guard.
     pub(crate) fn applied(self) {
-        self.guard.into_iter().for_each(|guard| guard.znode.forget());
+        if let Some(guard) = self.guard {
+            guard.znode.forget();
+        }
     }
 
     fn guard_path(&self) -> Option<&str> {
@@ -296,22 +304,33 @@ fn record(id: &str, task: &str) -> Bytes {
     encode(&KeyHead { id: id.to_owned(), task: task.to_owned() }, b"")
 }
 
+/// A key that does not name its task yet, because the server chooses the ID of a new task.
+pub(crate) struct IncompleteKey {
+    pub(crate) key: GuardedKey,
+    /// The task's submission ID.
+    pub(crate) id: String,
+    pub(crate) task: TaskId,
+}
+
 /// Writes the submission ID and the task ID to each key. The request is sent at once, and a
 /// background task handles the reply. If it fails, the next submission with the key repairs it.
-pub(crate) fn complete_keys(client: &Client, keys: Vec<(GuardedKey, String, TaskId)>) {
+pub(crate) fn complete_keys(client: &Client, keys: Vec<IncompleteKey>) {
     if keys.is_empty() {
         return;
     }
-    let ops = keys.iter().flat_map(|(key, id, task)| key.transfer_ops(id, task));
+    let ops = keys.iter().flat_map(|IncompleteKey { key, id, task }| key.transfer_ops(id, task));
     let reply = client.multi(ops.collect());
     let client = client.clone();
     tokio::spawn(async move {
         if reply.await.is_ok() {
-            return keys.into_iter().for_each(|(key, ..)| key.applied());
+            for incomplete in keys {
+                incomplete.key.applied();
+            }
+            return;
         }
         // One key that has changed must not leave the others incomplete.
         let client = &client;
-        let complete = |(key, id, task): (GuardedKey, String, TaskId)| async move {
+        let complete = |IncompleteKey { key, id, task }| async move {
             match retry_on_disconnect(client, || client.multi(key.transfer_ops(&id, &task))).await {
                 Ok(_) => key.applied(),
                 Err(error) => tracing::debug!(%error, %task, "cannot write the task ID to its key"),

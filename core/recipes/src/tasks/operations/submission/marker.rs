@@ -45,9 +45,9 @@ impl Markers {
         layout: &Layout,
     ) -> Result<Option<Arc<Marker>>, Error> {
         let mut current = unconstrained(self.0.lock()).await;
-        let retired = current
-            .marker
-            .take_if(|it| it.client != *client || it.is_retired.load(Ordering::Relaxed));
+        let retired = current.marker.take_if(|marker| {
+            marker.client != *client || marker.is_retired.load(Ordering::Relaxed)
+        });
         if retired.is_some_and(|marker| marker.is_denied.load(Ordering::Relaxed)) {
             current.refused_at = Some(Instant::now());
         }

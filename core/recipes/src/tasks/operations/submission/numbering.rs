@@ -42,7 +42,8 @@ impl Numbering {
     /// Derives the numbering from the stats of `tasks`, and of the parents that a new queue creates
     /// after it. The stat of a missing znode is all zeros.
     pub(super) fn of(tasks: &Stat, later_parents: [&Stat; 3]) -> Numbering {
-        let is_recreated = later_parents.iter().any(|it| (1..tasks.czxid).contains(&it.czxid));
+        let is_recreated =
+            later_parents.iter().any(|parent| (1..tasks.czxid).contains(&parent.czxid));
         if !is_recreated && tasks.czxid < RESTORED_ZXID {
             return Numbering::default();
         }

@@ -23,13 +23,13 @@ pub(super) struct KeyOrder(Mutex<HashMap<String, Line>>);
 /// The calls with one key. The first may proceed.
 #[derive(Debug, Default)]
 struct Line {
-    calls: VecDeque<Arc<Call>>,
+    calls: VecDeque<Arc<KeyedCall>>,
     /// The number of calls after the first that its task also answers.
     merged: usize,
 }
 
 #[derive(Debug)]
-struct Call {
+struct KeyedCall {
     /// The policy of a call for a single task. A batch is never merged.
     policy: Option<KeyPolicy>,
     answer: OnceLock<TaskId>,
@@ -37,10 +37,10 @@ struct Call {
 }
 
 /// A call's place among the calls with the same keys. Dropping it lets the next call proceed.
-pub(crate) struct Place<'a> {
+pub(crate) struct PlaceInLine<'a> {
     order: &'a KeyOrder,
     keys: Vec<String>,
-    call: Option<Arc<Call>>,
+    call: Option<Arc<KeyedCall>>,
 }
 
 impl KeyOrder {
@@ -49,18 +49,18 @@ impl KeyOrder {
     }
 
     /// Puts a call after all earlier ones. `policy` is set if it submits a single task.
-    pub(super) fn join(&self, mut keys: Vec<String>, policy: Option<KeyPolicy>) -> Place<'_> {
+    pub(super) fn join(&self, mut keys: Vec<String>, policy: Option<KeyPolicy>) -> PlaceInLine<'_> {
         keys.sort_unstable();
         keys.dedup();
         let call = (!keys.is_empty()).then(|| {
-            let call = Arc::new(Call { policy, answer: OnceLock::new(), wake: Notify::new() });
+            let call = Arc::new(KeyedCall { policy, answer: OnceLock::new(), wake: Notify::new() });
             let mut lines = self.lines();
             for key in &keys {
                 lines.entry(key.clone()).or_default().calls.push_back(call.clone());
             }
             call
         });
-        Place { order: self, keys, call }
+        PlaceInLine { order: self, keys, call }
     }
 }
 
@@ -68,7 +68,7 @@ impl Line {
     /// Chooses the next call to proceed, after the previous one has left.
     fn advance(&mut self) {
         let Some(policy) = self.calls.front().map(|first| first.policy) else { return };
-        let is_alike = |call: &&Arc<Call>| policy.is_some() && call.policy == policy;
+        let is_alike = |call: &&Arc<KeyedCall>| policy.is_some() && call.policy == policy;
         self.merged = self.calls.iter().skip(1).take_while(is_alike).count();
         if policy.is_some_and(|policy| policy.replaces) {
             self.calls.make_contiguous()[..=self.merged].rotate_right(1);
@@ -77,7 +77,7 @@ impl Line {
     }
 }
 
-impl Place<'_> {
+impl PlaceInLine<'_> {
     /// Waits until the call may proceed and returns `None`, or until another call has answered it.
     pub(crate) async fn wait(&self) -> Option<TaskId> {
         let call = self.call.as_ref()?;
@@ -110,7 +110,7 @@ impl Place<'_> {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for PlaceInLine<'_> {
     fn drop(&mut self) {
         let Some(call) = self.call.as_ref().filter(|call| call.answer.get().is_none()) else {
             return;
@@ -118,10 +118,14 @@ impl Drop for Place<'_> {
         let mut lines = self.order.lines();
         for key in &self.keys {
             let Some(line) = lines.get_mut(key) else { continue };
-            let Some(at) = line.calls.iter().position(|it| Arc::ptr_eq(it, call)) else { continue };
+            let Some(at) = line.calls.iter().position(|queued| Arc::ptr_eq(queued, call)) else {
+                continue;
+            };
             line.calls.remove(at);
             match at {
-                _ if line.calls.is_empty() => drop(lines.remove(key)),
+                _ if line.calls.is_empty() => {
+                    lines.remove(key);
+                }
                 0 => line.advance(),
                 _ => line.merged -= usize::from(at <= line.merged),
             }
@@ -135,7 +139,7 @@ mod tests {
 
     use super::*;
 
-    fn join(order: &KeyOrder, replaces: bool) -> Place<'_> {
+    fn join(order: &KeyOrder, replaces: bool) -> PlaceInLine<'_> {
         order.join(vec!["k".to_owned()], Some(KeyPolicy { replaces, ..KeyPolicy::default() }))
     }
 

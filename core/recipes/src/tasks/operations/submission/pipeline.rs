@@ -11,10 +11,10 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Error, MultiOp, Outcome};
 
 use super::admission::explain_refusal;
-use super::key::{GuardedKey, complete_keys};
+use super::key::{GuardedKey, IncompleteKey, complete_keys};
 use super::marker::Marker;
 use super::numbering::numbers_exhausted;
-use super::request::{Contents, Draft, Request};
+use super::request::{Contents, Draft, SentRequest};
 use super::reuse::Replacement;
 use super::{Submission, SubmittedTask};
 use crate::base::bulk::{batch_limit, window};
@@ -47,7 +47,7 @@ impl Submission<'_> {
                 && in_flight.len() < window(&self.client, MAX_IN_FLIGHT)
                 && let Some(request) = next(self, creator)
             {
-                in_flight.push_back(Request::send(&self.client, marker.as_ref(), request));
+                in_flight.push_back(SentRequest::send(&self.client, marker.as_ref(), request));
             }
             drop(turn.take());
             let Some((request, reply)) = in_flight.next().await else { return outcome };
@@ -93,8 +93,15 @@ impl Submission<'_> {
             let key = (!head.options.key.is_empty()).then(|| match self.takeovers.remove(&index) {
                 Some(key) => key.take_over(&head.id, &mut ops),
                 None => {
-                    let key = (self.layout.key(&head.options.key), head.id.as_str());
-                    GuardedKey::create(creator, &self.client, key, self.guards_keys, &mut ops)
+                    let key_path = self.layout.key(&head.options.key);
+                    GuardedKey::create(
+                        creator,
+                        &self.client,
+                        key_path,
+                        &head.id,
+                        self.guards_keys,
+                        &mut ops,
+                    )
                 }
             });
             ops.extend(receipt);
@@ -106,25 +113,29 @@ impl Submission<'_> {
         let indices = contents.tasks.iter().map(|(index, _)| *index);
         ops.extend(self.row_receipts.ops(creator, &self.client, indices));
         ops.extend(creates);
-        (!ops.is_empty()).then_some((contents, ops))
+        (!ops.is_empty()).then_some(Draft { contents, ops })
     }
 
     pub(super) fn next_replacement(&mut self, creator: &Creator) -> Option<Draft> {
         let (index, Replacement { task, key, mut ops }) = self.replacements.pop_first()?;
         ops.extend(receipt_ops(creator, self.layout, &self.items[index].0.id));
         ops.extend(self.row_receipts.ops(creator, &self.client, [index].into_iter()));
-        Some((Contents { tasks: vec![(index, Some(key))], replaced: Some(task), floor: 0 }, ops))
+        let contents = Contents { tasks: vec![(index, Some(key))], replaced: Some(task), floor: 0 };
+        Some(Draft { contents, ops })
     }
 
     /// Records the tasks of a request that was applied, the last of which is `last`.
-    pub(super) fn record_applied(&mut self, request: Request, last: &TaskId) {
+    pub(super) fn record_applied(&mut self, request: SentRequest, last: &TaskId) {
         let Contents { tasks, replaced, .. } = request.contents;
         self.has_written = true;
         let mut keys = Vec::new();
         for ((index, key), task) in tasks.into_iter().rev().zip(downwards_from(last)) {
             match key {
                 Some(key) if replaced.is_some() => key.applied(),
-                Some(key) => keys.push((key, self.items[index].0.id.clone(), task.clone())),
+                Some(key) => {
+                    let id = self.items[index].0.id.clone();
+                    keys.push(IncompleteKey { key, id, task: task.clone() });
+                }
                 None => {}
             }
             self.tasks[index] = Some(SubmittedTask { id: task, existed: replaced.is_some() });
@@ -136,7 +147,7 @@ impl Submission<'_> {
     }
 
     /// Queues the tasks of a request that was not applied again. Their keys may have changed.
-    pub(super) fn requeue(&mut self, request: Request) {
+    pub(super) fn requeue(&mut self, request: SentRequest) {
         self.row_receipts.forget_requests();
         for (index, key) in request.contents.tasks {
             if request.contents.replaced.is_some() {
@@ -149,12 +160,12 @@ impl Submission<'_> {
     }
 
     /// Handles a request that has failed. Returns `error` unless the request can be sent at once.
-    fn handle_failure(&mut self, request: Request, error: Error) -> Result<(), Error> {
+    fn handle_failure(&mut self, request: SentRequest, error: Error) -> Result<(), Error> {
         if may_have_applied(&error) {
             self.lost.push(request);
             return Err(error);
         }
-        let is_due_to_marker = request.stamp.as_ref().is_some_and(|it| it.on_failure(&error));
+        let is_due_to_marker = request.stamp.as_ref().is_some_and(|stamp| stamp.on_failure(&error));
         let has_keys = request.contents.tasks.iter().any(|(_, key)| key.is_some());
         let creates = request.contents.replaced.is_none();
         let len = request.contents.tasks.len();
@@ -173,14 +184,14 @@ impl Submission<'_> {
     }
 
     /// Returns `true` if a request has created a task with too high a number.
-    fn is_exhausted(&self, request: &Request, last: &TaskId) -> bool {
+    fn is_exhausted(&self, request: &SentRequest, last: &TaskId) -> bool {
         request.contents.replaced.is_none()
             && self.checkpoint.numbering().is_exhausted(last.sequence(), self.last)
     }
 
     /// Deletes the tasks and keys of a request whose numbers are too high, and returns an error. If
     /// a task has already been assigned, the request counts as applied instead.
-    async fn withdraw(&mut self, request: Request, last: TaskId) -> Result<(), Error> {
+    async fn withdraw(&mut self, request: SentRequest, last: TaskId) -> Result<(), Error> {
         let mut ops = Vec::new();
         for ((index, key), task) in request.contents.tasks.iter().rev().zip(downwards_from(&last)) {
             let receipt = receipt_of(&self.items[*index].0.id);

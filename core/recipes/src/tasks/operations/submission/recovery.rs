@@ -12,7 +12,7 @@ use pinfold_client::{Client, Error};
 
 use super::checkpoint::Checkpoint;
 use super::marker::Verdict;
-use super::request::Request;
+use super::request::SentRequest;
 use super::search::visit_tasks;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
@@ -22,7 +22,7 @@ use crate::tasks::record::{IdHead, TaskHead, TaskId};
 
 /// The outcome of a request whose reply was lost.
 #[derive(Clone, Debug)]
-pub(super) enum Fate {
+pub(super) enum RequestFate {
     /// The request was applied, and this is its last task.
     Applied(TaskId),
     /// Sending the request again cannot run a task twice.
@@ -33,6 +33,14 @@ pub(super) enum Fate {
 
 const DELETED: &str = "it may have been deleted or replaced, or this client may not read it";
 const UNFENCED: &str = "the request may still arrive from the expired session";
+
+/// A lost request whose tasks have to be searched for.
+struct Unproven {
+    /// Its position among the lost requests.
+    at: usize,
+    /// Whether the search can prove it absent.
+    may_be_absent: bool,
+}
 
 pub(super) struct Recovery<'a> {
     pub(super) client: &'a Client,
@@ -45,7 +53,7 @@ pub(super) struct Recovery<'a> {
 
 impl Recovery<'_> {
     /// Returns the fate of each request.
-    pub(super) async fn run(&self, lost: &[Request]) -> Result<Vec<Fate>, Error> {
+    pub(super) async fn run(&self, lost: &[SentRequest]) -> Result<Vec<RequestFate>, Error> {
         let mut fates = Vec::with_capacity(lost.len());
         let mut unproven = Vec::new();
         for (at, request) in lost.iter().enumerate() {
@@ -57,12 +65,13 @@ impl Recovery<'_> {
             // up a session by its own clock, and a stalled server may not have noticed.
             let may_arrive = verdict == Verdict::Open && request.sender != *self.client;
             fates.push(match (verdict, &request.contents.replaced) {
-                (Verdict::NotApplied, _) => Fate::Absent,
-                (Verdict::Applied, Some(task)) => Fate::Applied(task.clone()),
+                (Verdict::NotApplied, _) => RequestFate::Absent,
+                (Verdict::Applied, Some(task)) => RequestFate::Applied(task.clone()),
                 (_, Some(task)) => self.fate_of_replacement(request, task).await?,
                 (_, None) => {
-                    unproven.push((at, !may_arrive && verdict != Verdict::Applied));
-                    Fate::Unknown(if may_arrive { UNFENCED } else { DELETED })
+                    let may_be_absent = !may_arrive && verdict != Verdict::Applied;
+                    unproven.push(Unproven { at, may_be_absent });
+                    RequestFate::Unknown(if may_arrive { UNFENCED } else { DELETED })
                 }
             });
         }
@@ -74,39 +83,43 @@ impl Recovery<'_> {
 
     /// A replacement is guarded by the version of the key, so it is applied at most once. If the
     /// task now has another payload, that of the request cannot have been its last one.
-    async fn fate_of_replacement(&self, request: &Request, task: &TaskId) -> Result<Fate, Error> {
+    async fn fate_of_replacement(
+        &self,
+        request: &SentRequest,
+        task: &TaskId,
+    ) -> Result<RequestFate, Error> {
         let Some(found) = locate(self.client, self.layout, task).await? else {
-            return Ok(Fate::Unknown(DELETED));
+            return Ok(RequestFate::Unknown(DELETED));
         };
         let stored = decode::<IdHead>(&found.into_record().0).map(|(head, _)| head.id);
         let is_own = |(index, _): &(usize, _)| stored.as_ref() == Ok(&self.items[*index].0.id);
         Ok(if request.contents.tasks.iter().any(is_own) {
-            Fate::Applied(task.clone())
+            RequestFate::Applied(task.clone())
         } else {
-            Fate::Absent
+            RequestFate::Absent
         })
     }
 
-    /// Searches for the tasks of the `unproven` requests. Each entry has a position in `lost`, and
-    /// whether the search can prove that request absent.
+    /// Searches for the tasks of the `unproven` requests.
     async fn search(
         &self,
-        lost: &[Request],
-        unproven: &[(usize, bool)],
-        fates: &mut [Fate],
+        lost: &[SentRequest],
+        unproven: &[Unproven],
+        fates: &mut [RequestFate],
     ) -> Result<(), Error> {
         let &Recovery { client, layout, checkpoint, .. } = self;
         let synced = client.sync(layout.root());
         let parent = client.exists(&layout.tasks());
         synced.await?;
         let parent = parent.await?.filter(|parent| parent.czxid == checkpoint.tasks.czxid);
-        let floor = unproven.iter().map(|(at, _)| lost[*at].contents.floor).min().unwrap_or(0);
+        let floor =
+            unproven.iter().map(|request| lost[request.at].contents.floor).min().unwrap_or(0);
         let numbers = parent.map_or(0..u64::MAX, |parent| {
             floor.max(checkpoint.next_number())..checkpoint.numbering().next_number(&parent)
         });
         // Any task of a request reveals the numbers of the others.
         let mut wanted = HashMap::new();
-        for (at, _) in unproven {
+        for Unproven { at, .. } in unproven {
             for (later, (index, _)) in (0..).zip(lost[*at].contents.tasks.iter().rev()) {
                 wanted.insert(self.items[*index].0.id.as_str(), (*at, later));
             }
@@ -114,9 +127,9 @@ impl Recovery<'_> {
         let mut missing = unproven.len();
         let visit = |task: &TaskId, id: &str| {
             if let Some(&(at, later)) = wanted.get(id)
-                && matches!(fates[at], Fate::Unknown(_))
+                && matches!(fates[at], RequestFate::Unknown(_))
             {
-                fates[at] = Fate::Applied(TaskId::from_sequence(task.sequence() + later));
+                fates[at] = RequestFate::Applied(TaskId::from_sequence(task.sequence() + later));
                 missing -= 1;
             }
             if missing == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -124,11 +137,11 @@ impl Recovery<'_> {
         let visited = visit_tasks(client, layout, numbers.clone(), visit).await?;
         let has_read_all = visited.count == numbers.end.saturating_sub(numbers.start);
         let is_planted = is_planted(client, Failpoint::ResendUnproven);
-        for &(at, may_be_absent) in unproven {
+        for &Unproven { at, may_be_absent } in unproven {
             if (may_be_absent && has_read_all || is_planted)
-                && matches!(fates[at], Fate::Unknown(_))
+                && matches!(fates[at], RequestFate::Unknown(_))
             {
-                fates[at] = Fate::Absent;
+                fates[at] = RequestFate::Absent;
             }
         }
         Ok(())

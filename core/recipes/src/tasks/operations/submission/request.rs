@@ -12,7 +12,7 @@ use crate::base::session::invalid_argument;
 use crate::tasks::record::TaskId;
 
 /// A request that has been sent.
-pub(super) struct Request {
+pub(super) struct SentRequest {
     pub(super) contents: Contents,
     /// The client of the session in which the request was sent.
     pub(super) sender: Client,
@@ -33,15 +33,18 @@ pub(super) struct Contents {
 }
 
 /// A request that has not been sent yet.
-pub(super) type Draft = (Contents, Vec<MultiOp>);
+pub(super) struct Draft {
+    pub(super) contents: Contents,
+    pub(super) ops: Vec<MultiOp>,
+}
 
-impl Request {
+impl SentRequest {
     /// Queues `ops` before this function returns. The future yields the request and its last task.
     pub(super) fn send(
         client: &Client,
         marker: Option<&Arc<Marker>>,
-        (contents, ops): Draft,
-    ) -> impl Future<Output = (Request, Result<TaskId, Error>)> + Send + use<> {
+        Draft { contents, ops }: Draft,
+    ) -> impl Future<Output = (SentRequest, Result<TaskId, Error>)> + Send + use<> {
         let (stamp, reply) = match marker {
             Some(marker) => {
                 let (stamp, reply) = marker.send(ops);
@@ -49,7 +52,7 @@ impl Request {
             }
             None => (None, Either::Right(bulk::multi_in_order(client, ops))),
         };
-        let request = Request { contents, sender: client.clone(), stamp };
+        let request = SentRequest { contents, sender: client.clone(), stamp };
         async move {
             let last = reply.await.and_then(|results| match &request.contents.replaced {
                 Some(task) => Ok(task.clone()),

@@ -50,7 +50,7 @@ pub(super) struct Replacement {
 pub(super) type Holder = (TaskId, String);
 
 /// A [`KeyDecision`], with what the submission needs to carry it out.
-enum Plan {
+enum ReusePlan {
     Keep,
     Replace(Vec<MultiOp>),
     TakeOver { follows: Option<CompactId> },
@@ -86,12 +86,12 @@ impl Duplicate<'_> {
             let resolution = match task {
                 None => key.guard(client, layout).await?.map(|key| Resolution::Expired(key, None)),
                 Some(task) => match self.decide(&task).await? {
-                    Plan::Keep => Some(Resolution::Existing(task)),
-                    Plan::Replace(mut ops) => key.guard(client, layout).await?.map(|key| {
+                    ReusePlan::Keep => Some(Resolution::Existing(task)),
+                    ReusePlan::Replace(mut ops) => key.guard(client, layout).await?.map(|key| {
                         ops.extend(key.transfer_ops(&head.id, &task));
                         Resolution::Replace(Replacement { task, key, ops })
                     }),
-                    Plan::TakeOver { follows } => key
+                    ReusePlan::TakeOver { follows } => key
                         .guard(client, layout)
                         .await?
                         .map(|key| Resolution::Expired(key, follows)),
@@ -104,7 +104,7 @@ impl Duplicate<'_> {
     }
 
     /// Applies the policy to the key's task.
-    async fn decide(&self, task: &TaskId) -> Result<Plan, Error> {
+    async fn decide(&self, task: &TaskId) -> Result<ReusePlan, Error> {
         let &Duplicate { client, layout, policy, .. } = self;
         if self.head.options.has_ambiguous_key()
             && let Some(Some(found)) = none_if_unreadable(locate(client, layout, task).await)?
@@ -117,13 +117,13 @@ impl Duplicate<'_> {
                 && is_gone(client, layout, task).await?;
             // The handler of a deleted task may still be running.
             return Ok(if is_free {
-                Plan::TakeOver { follows: CompactId::of(task) }
+                ReusePlan::TakeOver { follows: CompactId::of(task) }
             } else {
-                Plan::Keep
+                ReusePlan::Keep
             });
         }
         let Some(found) = locate(client, layout, task).await? else {
-            return Ok(Plan::TakeOver { follows: None });
+            return Ok(ReusePlan::TakeOver { follows: None });
         };
         let replacement = self.replacement(task, &found).await?;
         let sequel = found.marked(task).map(|marked| marked.mark.then);
@@ -136,17 +136,17 @@ impl Duplicate<'_> {
             _ => policy.decide(HolderStage::Started),
         };
         Ok(match decision {
-            KeyDecision::Keep => Plan::Keep,
-            KeyDecision::Replace => Plan::Replace(replacement.unwrap_or_default()),
+            KeyDecision::Keep => ReusePlan::Keep,
+            KeyDecision::Replace => ReusePlan::Replace(replacement.unwrap_or_default()),
             KeyDecision::TakeOver if policy.until == KeyUntil::Started => {
-                Plan::TakeOver { follows: None }
+                ReusePlan::TakeOver { follows: None }
             }
             KeyDecision::TakeOver if sequel.is_some() => {
-                Plan::TakeOver { follows: CompactId::of(task) }
+                ReusePlan::TakeOver { follows: CompactId::of(task) }
             }
             // The holder may have been cancelled while it still followed another task.
             KeyDecision::TakeOver => {
-                Plan::TakeOver { follows: found.decode(task.clone()).head.scheduling.follows }
+                ReusePlan::TakeOver { follows: found.decode(task.clone()).head.scheduling.follows }
             }
         })
     }

@@ -18,7 +18,7 @@ use crate::tasks::operations::clock::now;
 use crate::tasks::operations::submission::admission::Admission;
 use crate::tasks::operations::submission::checkpoint::Checkpoint;
 use crate::tasks::operations::submission::marker::Markers;
-use crate::tasks::operations::submission::order::{KeyOrder, Place};
+use crate::tasks::operations::submission::order::{KeyOrder, PlaceInLine};
 use crate::tasks::record::TaskId;
 
 /// The age at which the next submission replaces the checkpoint. This keeps the search after a
@@ -95,7 +95,7 @@ impl Sequencer {
 
     /// Puts a call after the earlier calls that share one of its `keys`. `policies` has an entry
     /// for each task of the call.
-    pub(crate) fn join(&self, keys: Vec<String>, policies: &[KeyPolicy]) -> Place<'_> {
+    pub(crate) fn join(&self, keys: Vec<String>, policies: &[KeyPolicy]) -> PlaceInLine<'_> {
         self.key_order.join(keys, if let [only] = policies { Some(*only) } else { None })
     }
 

@@ -121,7 +121,7 @@ impl QuotaWatch {
 
 /// The usage of a quota and the length of the backlog, which are read together.
 #[derive(Clone, Copy, Debug)]
-struct Reading {
+struct QuotaReading {
     used: Usage,
     waiting: i64,
     requested_at: Instant,
@@ -139,7 +139,7 @@ pub(super) struct HardQuota {
     growth: Usage,
     /// The time at which the usage must be read again, even if some of the share is left.
     expires: Instant,
-    latest: Option<Reading>,
+    latest: Option<QuotaReading>,
     /// Whether the latest refusal was due to the limit on znodes, and not to that on bytes.
     pub(super) lacks_znodes: bool,
 }
@@ -189,7 +189,8 @@ impl HardQuota {
             let Some((stats, _)) = none_if_rejected(stats.await)? else { return Ok(usize::MAX) };
             let used = Usage::parse(&stats, ["count", "bytes"], 0);
             let waiting = none_if_rejected(waiting.await)?.unwrap_or(0) as i64;
-            self.renew_share(Reading { used, waiting, requested_at }, first).map_err(with_root)?;
+            self.renew_share(QuotaReading { used, waiting, requested_at }, first)
+                .map_err(with_root)?;
         }
         Ok(tasks.take_while(|task| self.take_room(task)).count())
     }
@@ -205,7 +206,7 @@ impl HardQuota {
     }
 
     /// Takes a new share of the free room, which covers at least `cost`.
-    fn renew_share(&mut self, reading: Reading, cost: Usage) -> Result<(), Error> {
+    fn renew_share(&mut self, reading: QuotaReading, cost: Usage) -> Result<(), Error> {
         self.latest = Some(reading);
         self.expires = Instant::now();
         self.share = self.share_of(reading, cost)?;
@@ -216,8 +217,8 @@ impl HardQuota {
     }
 
     /// Returns the share that `reading` allows, or `QUOTA_EXCEEDED` if it has no room for `cost`.
-    fn share_of(&mut self, reading: Reading, cost: Usage) -> Result<Usage, Error> {
-        let Reading { used, waiting, .. } = reading;
+    fn share_of(&mut self, reading: QuotaReading, cost: Usage) -> Result<Usage, Error> {
+        let QuotaReading { used, waiting, .. } = reading;
         let limits = self.limits;
         // Clients cannot see whether the servers enforce quotas. Once a limit has been passed there
         // is no reserve to protect, so the servers decide.
@@ -275,8 +276,8 @@ mod tests {
         HardQuota::new("/app", limits.as_bytes())
     }
 
-    fn reading(used: Usage, waiting: i64) -> Reading {
-        Reading { used, waiting, requested_at: Instant::now() }
+    fn reading(used: Usage, waiting: i64) -> QuotaReading {
+        QuotaReading { used, waiting, requested_at: Instant::now() }
     }
 
     #[test]
