@@ -196,9 +196,13 @@ impl TaskQueue {
         check_distinct_keys(&batch)?;
         let policies = batch.iter().map(|(_, options)| options.key_policy());
         let policies = policies.collect::<Result<Vec<_>, Error>>()?;
+
+        // The call takes its place before it first waits, so that calls with the same key keep
+        // their order however long the reads below take.
         let keys = batch.iter().filter_map(|(_, options)| options.key.clone());
         let keys = keys.filter(|_| !is_planted(client, Failpoint::UnorderedKeys));
         let place = sequencer.join(keys.collect(), &policies);
+
         // The servers' time is only needed to compute when a delay ends.
         if batch.iter().any(|(_, options)| options.delay_ms > 0) && client.server_ms().is_none() {
             refresh_server_time(client, layout).await;

@@ -64,6 +64,7 @@ where
     let found = FailureTask::of(task, letter).filter(|_| !is_skipped);
     let Some(FailureTask { mut head, payload, policy }) = found else { return commit(ops).await };
     head.id = unique_id(client);
+
     let mut backoff = Backoff::new();
     let mut guards_key = true;
     loop {
@@ -84,6 +85,9 @@ where
             }
             Err(error) => error,
         };
+
+        // Only a conflict of the `on_failure` task is handled here. One at a path of `ops` is left
+        // to the caller, which has to read its znodes again.
         let is_own = error.path().is_some_and(|path| ops.iter().all(|op| op.path() != path));
         match error.kind() {
             _ if !is_own || head.options.key.is_empty() => return Err(error),

@@ -114,6 +114,7 @@ pub(crate) async fn locate(
         if !is_exact && workers.len() > MAX_PROBED_SINGLY {
             workers = possible_holders(client, layout, task, workers).await?;
         }
+
         let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
         let waiting = if pass == 0 {
             // This read needs no stat first, unless the session has other transfers.
@@ -123,6 +124,7 @@ pub(crate) async fn locate(
         };
         let parents = client.get_children(&layout.assign());
         let later = find_after_waiting(client, layout, task, &workers, is_exact).await;
+
         if let Some(synced) = synced.take() {
             // A missing root only means that the queue has no tasks.
             none_if_missing(synced.await)?;
@@ -133,6 +135,9 @@ pub(crate) async fn locate(
         if let Some(found) = later? {
             return Ok(Some(found));
         }
+
+        // The task can move between the reads. It is only known to be missing if it has not
+        // returned to the queue during this pass, and the pass has covered every worker.
         let mut listed = none_if_missing(parents.await)?.unwrap_or_default().0;
         if let Some(watched) = watched
             && let (None, mut watch) = watched.await?

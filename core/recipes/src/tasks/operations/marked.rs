@@ -192,6 +192,7 @@ impl MarkedTask {
         let MarkedTask { task, worker, mark, head, payload, stat } = self;
         let mut letter = self.letter(now(client));
         letter.head.stopped = has_stopped;
+
         let mut ops = guard.to_vec();
         let mut key = None;
         ops.push(MultiOp::delete(layout.assignment(worker, task), stat.version));
@@ -210,6 +211,7 @@ impl MarkedTask {
                 ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
             }
         }
+
         let commit = |ops| bulk::multi(client, ops);
         let committed = match mark.then {
             Sequel::Purge => commit(ops).await,
@@ -221,6 +223,9 @@ impl MarkedTask {
             }
             return Ok(true);
         };
+
+        // The index counts from the deletion of the assignment. A failed guard has none, because
+        // reading the task again would not help.
         match (error.op_index().and_then(|at| at.checked_sub(guard.len())), error.kind()) {
             // A parent znode may have been deleted manually.
             (Some(1..), Protocol(NoNode)) => layout.prepare(client).await.map(|()| false),

@@ -132,12 +132,10 @@ impl Replay<'_> {
         let guard = || Key::guard_own(client, layout, &head.options.key, task, &dead.head.id);
         let key = retry_on_disconnect(client, guard).await?;
         let path = retry_on_disconnect(client, || new_task_path(client, layout)).await?;
+
+        let failed = dead.head.task.as_ref();
         let keeps_id = dead.head.dependents.is_some()
-            || dead
-                .head
-                .task
-                .as_ref()
-                .is_some_and(|failed| failed.options.links.has_dependencies())
+            || failed.is_some_and(|failed| failed.options.links.has_dependencies())
             || (has_key && key.is_none())
             || retry_on_disconnect(client, || exclusive_schedule(client, layout, &dead))
                 .await?

@@ -149,17 +149,17 @@ impl<'a> Retry<'a> {
     async fn run(&mut self, tasks: &[TaskId]) -> Result<Causes, Error> {
         // The caller may have learned of the failure from another server.
         self.sync().await?;
+
+        // These tasks come first. One whose handler ends meanwhile gets a dead letter, which
+        // `find_causes` then reads.
         self.revive_stopping(tasks)
             .await
             .map_err(|error| after_partial_write(error, !self.revived.is_empty()))?;
+
         let causes = self.find_causes(tasks).await?;
-        let origins = causes.origins().into_iter();
-        let revived = self.revive(
-            origins
-                .map(|(task, origin)| RetryCandidate { task, motive: Motive::Origin(origin) })
-                .collect(),
-        );
-        let revived = revived.await;
+        let candidate = |(task, origin)| RetryCandidate { task, motive: Motive::Origin(origin) };
+        let origins = causes.origins().into_iter().map(candidate).collect();
+        let revived = self.revive(origins).await;
         let has_written = self.is_reply_lost || !self.revived.is_empty();
         revived.map(|()| causes).map_err(|error| after_partial_write(error, has_written))
     }
@@ -258,10 +258,13 @@ impl<'a> Retry<'a> {
         })
     }
 
+    /// Revives `todo` and the tasks that have failed because of them, one multi at a time.
     async fn revive(&mut self, mut todo: VecDeque<RetryCandidate>) -> Result<(), Error> {
         let mut backoff = Backoff::new();
         let latest = LatestTasks::new(self.client, self.layout);
         loop {
+            // `todo` only advances once a multi is known to be applied. After any error, the same
+            // candidates are planned again from new reads.
             let mut batch = match self.plan(todo.clone(), &latest).await {
                 Ok(batch) if batch.members.is_empty() => return Ok(()),
                 Ok(batch) => batch,
@@ -270,6 +273,7 @@ impl<'a> Retry<'a> {
                     continue;
                 }
             };
+
             match bulk::multi(self.client, std::mem::take(&mut batch.ops)).await {
                 Ok(_) => {
                     for key in batch.keys.drain(..) {
@@ -294,26 +298,34 @@ impl<'a> Retry<'a> {
                 Err(error) => {
                     self.is_reply_lost |= error.outcome() == Outcome::MaybeApplied;
                     backoff.retry_on_disconnect(self.client, error).await?;
+                    // The multi may have been applied, and its members then count as revived.
                     self.drop_unrevived(&mut batch.members).await?;
                 }
             }
-            // A member may have been revived before, and its dependents may have failed since.
-            let is_member = |input: &CompactId| batch.members.contains_key(input);
-            self.handled.retain(
-                |handled| !matches!(&handled.motive, Motive::Input(input) if is_member(input)),
-            );
-            self.handled.extend(
-                batch
-                    .members
-                    .iter()
-                    .map(|(task, member)| RetryCandidate { task: *task, motive: member.motive }),
-            );
-            self.revived.extend(batch.members.keys());
-            // A dependent may have failed after its range was listed. From now on, none can.
-            for (task, member) in batch.members {
-                todo.extend(self.dependents(task, member.dependents).await?);
-            }
+            self.record_revived(batch.members, &mut todo).await?;
         }
+    }
+
+    /// Records that `members` are back in the queue, and adds their failed dependents to `todo`.
+    async fn record_revived(
+        &mut self,
+        members: BTreeMap<CompactId, Revival>,
+        todo: &mut VecDeque<RetryCandidate>,
+    ) -> Result<(), Error> {
+        // A member may have been revived before, and its dependents may have failed since.
+        let is_member = |input: &CompactId| members.contains_key(input);
+        self.handled
+            .retain(|handled| !matches!(&handled.motive, Motive::Input(input) if is_member(input)));
+        for (&task, member) in &members {
+            self.handled.insert(RetryCandidate { task, motive: member.motive });
+            self.revived.insert(task);
+        }
+
+        // A dependent may have failed after its range was listed. From now on, none can.
+        for (task, member) in members {
+            todo.extend(self.dependents(task, member.dependents).await?);
+        }
+        Ok(())
     }
 
     /// Removes the members that still have their dead letter, after a reply was lost.
@@ -355,18 +367,24 @@ impl<'a> Retry<'a> {
                         continue;
                     }
                 };
+
                 let head = self.revived_head(&letter, motive).await;
                 let mut moves = letter.retry_ops(&creator, layout, &head);
                 if self.deletes_first {
+                    // The deletion moves from the end to just after the check.
                     moves[1..].rotate_right(1);
                 }
                 ops.extend(moves);
+
+                // The first task joins whatever its size. The rest keep their order, so that inputs
+                // are still revived before their dependents.
                 batch.bytes += ops.iter().map(|op| client.multi_op_size(op)).sum::<usize>();
                 if !batch.members.is_empty() && batch.bytes > max_batch_bytes(client) {
                     let unused = found.into_iter().map(|(candidate, _)| candidate);
                     let rest = [candidate].into_iter().chain(unused).chain(todo).collect();
                     return Ok(RevivalBatch { rest, ..batch });
                 }
+
                 batch.ops.extend(ops);
                 batch.keys.extend(key);
                 let czxid = letter.stat.czxid;
@@ -393,11 +411,13 @@ impl<'a> Retry<'a> {
         for RetryCandidate { task, .. } in &candidates {
             reads.push(read_dead(self.client, self.layout, task.expand()));
         }
+
         let mut found = VecDeque::new();
         let mut seen = BTreeSet::new();
         for (candidate, letter) in candidates.into_iter().zip(try_join_all(reads).await?) {
             let RetryCandidate { task, motive } = candidate;
             let applies = |letter: &DeadTask| match motive {
+                // Another czxid means that the task has been retried and has failed again.
                 Motive::Origin(origin) => letter.stat.czxid == origin.czxid,
                 Motive::Input(input) => letter.head.failed_input == Some(input),
             };

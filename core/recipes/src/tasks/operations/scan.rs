@@ -343,6 +343,7 @@ impl<'a> Scan<'a> {
             let Some(ParentPage { tasks, numbers, stat }) = self.skip_unlisted(listed)? else {
                 continue;
             };
+            // The page is only complete for the numbers that every listing covers.
             page.numbers = page.numbers.start.max(numbers.start)..page.numbers.end.min(numbers.end);
             page.tasks.extend(tasks.into_iter().map(|task| (task.expand(), place.clone())));
             after = stat;

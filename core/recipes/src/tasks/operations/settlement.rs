@@ -325,7 +325,7 @@ impl HeldTask {
             let mut head = self.head.clone();
             head.scheduling.progress = progress;
             head.scheduling.offer = false;
-            // Otherwise, all tasks that were prefetched behind a slow one would come back as offers.
+            // Otherwise, all tasks prefetched behind a slow one would come back as offers.
             head.scheduling.ordinary = is_return && self.head.is_unstarted_ordinary();
             head
         };
@@ -396,50 +396,20 @@ impl HeldTask {
             Some(last) if failure.trace.is_empty() => last.trace.clone(),
             _ => truncate_trace(&failure.trace),
         };
+
         if failure.retryable && head.attempt < max {
-            // A worker that has vanished is avoided too, because it can return under the same ID.
-            let mut failed_on = head.history.failed_on.clone();
-            if failure.delay_ms.is_none() {
-                failed_on.retain(|worker| *worker != self.worker);
-                failed_on.push(self.worker.clone());
-                failed_on.drain(..failed_on.len().saturating_sub(MAX_FAILED_ON));
-            }
-            let (wait, from, apart) = match (failure.cause, failure.delay_ms) {
-                // A handler that asks for a retry works as intended, so its worker is not blamed.
-                (_, Some(delay_ms)) => (delay_ms, "", head.scheduling.apart),
-                // Skip the backoff, because the session timeout has already delayed the task.
-                (Cause::Vanished, None) => (0, "", apart_ms(head.history.started, now_ms)),
-                (cause, None) => {
-                    // A suspect stays one. A broken worker can fail the task before it gets as far
-                    // as the crash, so a failure does not show that the task is harmless.
-                    let mut apart = head.scheduling.apart;
-                    // Most missed deadlines are not crashes, and isolating every retry would slow
-                    // the queue down. Isolating the last attempt is enough to save a healthy task.
-                    let is_last_retry = head.attempt + 1 == max;
-                    let may_be_crash =
-                        can_hide_crash(head.options.limits) && !failure.is_supervised;
-                    if cause == Cause::Deadline && is_last_retry && may_be_crash {
-                        apart = apart.max(apart_ms(head.history.started, now_ms));
-                    }
-                    let seed = (self.task.as_str(), self.czxid);
-                    (head.retry_delay_ms(seed), self.worker.as_str(), apart)
-                }
-            };
-            let not_before = match wait {
-                0 => 0,
-                wait => now_ms.saturating_add_unsigned(wait),
-            };
             let last = LastFailure { cause: failure.cause, reason: reason.to_owned(), trace };
-            let history = History { failed_on, ..head.history.clone() };
-            let from = from.to_owned();
+            let history =
+                History { failed_on: self.workers_to_avoid(failure, head), ..head.history.clone() };
             let next = TaskHead {
                 attempt: head.attempt + 1,
-                scheduling: Scheduling { not_before, delay: wait, from, apart, ..head.scheduling },
+                scheduling: self.retry_scheduling(failure, head, max, now_ms),
                 history: history.with_failure(last, error_type.map(str::to_owned)),
                 ..head.clone()
             };
             return creator.task_ops(self.layout.task(&self.task), &next, &self.payload);
         }
+
         let letter = NewDeadLetter {
             task: &self.task,
             head,
@@ -453,6 +423,56 @@ impl HeldTask {
             now_ms,
         };
         letter.ops(creator, &self.layout)
+    }
+
+    /// Returns the workers that the attempt after `failure` should avoid, with the latest one last.
+    fn workers_to_avoid(&self, failure: &AttemptFailure, head: &TaskHead) -> Vec<String> {
+        let mut failed_on = head.history.failed_on.clone();
+        // A worker that has vanished is avoided too, because it can return under the same ID.
+        if failure.delay_ms.is_none() {
+            failed_on.retain(|worker| *worker != self.worker);
+            failed_on.push(self.worker.clone());
+            failed_on.drain(..failed_on.len().saturating_sub(MAX_FAILED_ON));
+        }
+        failed_on
+    }
+
+    /// Decides when the attempt after `failure` may start, and whether it is isolated.
+    fn retry_scheduling(
+        &self,
+        failure: &AttemptFailure,
+        head: &TaskHead,
+        max_attempts: u32,
+        now_ms: i64,
+    ) -> Scheduling {
+        // A suspect stays one. A broken worker can fail the task before it gets as far as the
+        // crash, so a failure does not show that the task is harmless.
+        let mut next =
+            Scheduling { not_before: 0, delay: 0, from: String::new(), ..head.scheduling };
+        if let Some(delay_ms) = failure.delay_ms {
+            // A handler that asks for a retry works as intended, so its worker is not blamed.
+            next.delay = delay_ms;
+        } else if failure.cause == Cause::Vanished {
+            // Skip the backoff, because the session timeout has already delayed the task.
+            next.apart = apart_ms(head.history.started, now_ms);
+        } else {
+            let seed = (self.task.as_str(), self.czxid);
+            next.delay = head.retry_delay_ms(seed);
+            next.from.clone_from(&self.worker);
+
+            // Most missed deadlines are not crashes, and isolating every retry would slow the queue
+            // down. Isolating the last attempt is enough to save a healthy task.
+            let is_last_retry = head.attempt + 1 == max_attempts;
+            let may_be_crash = can_hide_crash(head.options.limits) && !failure.is_supervised;
+            if failure.cause == Cause::Deadline && is_last_retry && may_be_crash {
+                next.apart = next.apart.max(apart_ms(head.history.started, now_ms));
+            }
+        }
+
+        if next.delay > 0 {
+            next.not_before = now_ms.saturating_add_unsigned(next.delay);
+        }
+        next
     }
 
     /// Settles the assignment, retrying after a disconnect.
@@ -474,8 +494,12 @@ impl HeldTask {
             Some(creator) => creator,
             None => Box::pin(retry_on_disconnect(client, || self.layout.creator(client))).await?,
         };
+
+        // The lock is held until the outcome is known, so that no progress report changes the
+        // assignment's version meanwhile.
         let mut state = self.shared.state.lock().await;
         let (ops, letter) = self.plan(&creator, client, settlement, &state);
+        // A dead letter needs `commit_settlement`, which also submits its `on_failure` task.
         let outcome = match &self.batcher {
             Some(batcher) if letter.is_none() => batcher.multi(ops).await,
             _ => commit_settlement(client, &self.layout, &self.task, ops).await.map(drop),
@@ -500,7 +524,9 @@ impl HeldTask {
         }
         let creator = self.layout.try_creator(client)?;
         self.shared.reports.discard();
-        Some(self.plan(&creator, client, settlement, &*self.shared.state.try_lock().ok()?).0)
+        let state = self.shared.state.try_lock().ok()?;
+        let (ops, _) = self.plan(&creator, client, settlement, &state);
+        Some(ops)
     }
 
     /// Continues a settlement from [`HeldTask::batch_ops`] that may have been applied.
@@ -558,8 +584,12 @@ impl HeldTask {
                     _ => return Err(error),
                 },
             }
+
+            // The error does not show who holds the task: a conflict can also be caused by a mark,
+            // or by an earlier try whose reply was lost.
             match self.read_claim_status(client, settlement, state).await? {
                 ClaimStatus::Settled => {
+                    // Unless a reply was lost, another client has ended the assignment.
                     if let Some(letter) = letter.filter(|_| state.reply_lost) {
                         log_dead_letter(&self.layout, &self.task, &letter);
                     }
@@ -579,10 +609,12 @@ impl HeldTask {
                 ClaimStatus::Held if error.is(NoNode) => self.layout.prepare(client).await?,
                 ClaimStatus::Held => {}
             }
+
+            // The read may have updated `state`, so the operations are built again.
             backoff.wait().await;
             let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
-            let ops;
-            (ops, letter) = self.plan(&creator, client, settlement, state);
+            let (ops, next_letter) = self.plan(&creator, client, settlement, state);
+            letter = next_letter;
             match commit_settlement(client, &self.layout, &self.task, ops).await {
                 Ok(_) => return Ok(()),
                 Err(next) => error = next,
@@ -606,6 +638,7 @@ impl HeldTask {
                 Ok(false) => backoff.wait().await,
                 Err(error) => backoff.retry_on_disconnect(client, error).await?,
             }
+            // A retry or a purge may have changed the mark's sequel.
             match self.read_claim_status(client, settlement, state).await? {
                 ClaimStatus::Cancelled(next) => marked = *next,
                 _ => break,

@@ -161,6 +161,8 @@ impl<'a> Submission<'a> {
             // If the servers' time is unknown, readers use the creation time of the task's znode.
             head.history.submitted = client.server_ms().unwrap_or(0);
         }
+
+        // Only the first task with each key is sent. `run` gives its ID to the others.
         let mut todo = BTreeSet::new();
         let mut unread_keys = Vec::new();
         let mut repeats = Vec::new();
@@ -176,6 +178,7 @@ impl<'a> Submission<'a> {
                 repeats.push(Repeat { index, first });
             }
         }
+
         Ok(Submission {
             client: client.clone(),
             layout,
@@ -230,6 +233,7 @@ impl<'a> Submission<'a> {
                 }
                 Ok(self.tasks.into_iter().flatten().collect())
             }
+            // The error describes one request, but the caller needs the outcome of the batch.
             Err(error) if self.has_written || !self.lost.is_empty() => {
                 Err(error.with_outcome(Outcome::MaybeApplied))
             }
@@ -237,6 +241,8 @@ impl<'a> Submission<'a> {
         }
     }
 
+    /// Takes steps until no work is left. A step can add work for other steps, and keeps its
+    /// progress in `self`, so that the submission can continue in a new session.
     async fn submit_all(&mut self) -> Result<(), Error> {
         let mut backoff = Backoff::with_max_delay(MAX_RETRY_DELAY);
         loop {
@@ -274,6 +280,7 @@ impl<'a> Submission<'a> {
         let layout = self.layout;
         let sequencer = self.sequencer;
         let queued_at = Instant::now();
+
         // The keys and the ACL are read while the submission waits for its turn.
         let turn = sequencer.take_turn(client, layout, self.refuted);
         let (used_keys, turn, acl) =
@@ -281,6 +288,9 @@ impl<'a> Submission<'a> {
         let (mut turn, checkpoint) = turn?;
         acl?;
         let creator = layout.creator(client).await?;
+
+        // Used keys are resolved before any task is sent. Their tasks may return to `todo`, and
+        // must then keep their order in the batch.
         let used_keys = used_keys?;
         self.unread_keys.clear();
         if !used_keys.is_empty() {
@@ -290,6 +300,8 @@ impl<'a> Submission<'a> {
             self.duplicates.extend(used_keys);
             return Ok(());
         }
+
+        // A create that fails because the client is closed would count as possibly applied.
         if has_ended(client.state()) {
             return Err(session_ended_error(client.state()));
         }
@@ -300,10 +312,12 @@ impl<'a> Submission<'a> {
                 Some(_) => Err(numbers_exhausted(layout)),
             };
         }
+
         let admitted = self.admit(&mut turn.admission, queued_at).await;
         let marker = admitted.inspect_err(|refusal| turn.record_error(refusal))?;
         self.checkpoint = checkpoint;
         self.refuted = None;
+
         // These reads are pipelined ahead of the creates, so they add no round trip.
         let refresh = sequencer.claim_refresh().then(|| Checkpoint::read(client, layout));
         let sent = self.send_all(&creator, marker, Submission::next_creation, turn).await;
@@ -350,6 +364,8 @@ impl<'a> Submission<'a> {
         admission
             .admit_to_backlog(client, layout, self.todo.len() as u64, self.max_waiting, queued_at)
             .await?;
+        // The backlog admits a batch as a whole, so later steps must not refuse the rest of it.
+        // The limit stays while unresolved keys can still add tasks.
         if self.duplicates.is_empty() {
             self.max_waiting = 0;
         }
@@ -395,6 +411,7 @@ impl<'a> Submission<'a> {
         for index in &indices {
             self.first_holders.entry(*index).or_default();
         }
+
         let items = &self.items;
         let policies = &self.policies;
         let holders = &self.first_holders;
@@ -406,6 +423,7 @@ impl<'a> Submission<'a> {
         let requests = window(client, MAX_KEYS_IN_FLIGHT * REQUESTS_PER_KEY);
         let mut resolutions =
             stream::iter(indices).map(resolve).buffered(requests.div_ceil(REQUESTS_PER_KEY));
+
         let mut resolved = Vec::new();
         let mut outcome = Ok(());
         while outcome.is_ok()
@@ -414,27 +432,39 @@ impl<'a> Submission<'a> {
             outcome = resolution.map(|resolution| resolved.push(resolution));
         }
         drop(resolutions);
-        let indices = self.duplicates.drain(..resolved.len());
-        for (resolution, index) in resolved.into_iter().zip(indices) {
-            if matches!(resolution, Resolution::Existing(_)) && !self.row_receipts.is_empty() {
-                self.adopted.push(index);
-            }
-            match resolution {
-                Resolution::Existing(task) => self.tasks[index] = Some(SubmittedTask::found(task)),
-                Resolution::Unused => {
-                    self.todo.insert(index);
-                }
-                Resolution::Expired(key, follows) => {
-                    self.items[index].0.scheduling.follows = follows;
-                    self.takeovers.insert(index, key);
-                    self.todo.insert(index);
-                }
-                Resolution::Replace(replacement) => {
-                    self.replacements.insert(index, replacement);
-                }
+
+        // The resolutions are in the order of `duplicates`. Those before an error are kept, and the
+        // other tasks stay in the list for the next step.
+        for resolution in resolved {
+            if let Some(index) = self.duplicates.pop_front() {
+                self.apply_resolution(index, resolution);
             }
         }
         outcome
+    }
+
+    /// Passes the task at `index` on to the step that its key's resolution calls for.
+    fn apply_resolution(&mut self, index: usize, resolution: Resolution) {
+        match resolution {
+            Resolution::Existing(task) => {
+                self.tasks[index] = Some(SubmittedTask::found(task));
+                if !self.row_receipts.is_empty() {
+                    self.adopted.push(index);
+                }
+            }
+            Resolution::Unused => {
+                self.todo.insert(index);
+            }
+            Resolution::Expired(key, follows) => {
+                let (head, _) = &mut self.items[index];
+                head.scheduling.follows = follows;
+                self.takeovers.insert(index, key);
+                self.todo.insert(index);
+            }
+            Resolution::Replace(replacement) => {
+                self.replacements.insert(index, replacement);
+            }
+        }
     }
 }
 

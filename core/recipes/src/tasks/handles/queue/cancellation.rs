@@ -37,6 +37,16 @@ pub(crate) struct CancelCall<'a> {
     pub(crate) reason: &'a str,
 }
 
+/// The outcome of one try to cancel a task.
+enum CancelOutcome {
+    /// This call has cancelled the task, possibly in an earlier try whose reply was lost.
+    Cancelled,
+    /// The task has finished, does not exist or has been cancelled by another call.
+    NothingToCancel,
+    /// A znode has changed since the task was located, so it must be located again.
+    Conflict,
+}
+
 impl CancelCall<'_> {
     /// Cancels the task.
     ///
@@ -47,8 +57,8 @@ impl CancelCall<'_> {
         let mut backoff = Backoff::new();
         loop {
             match self.layout.keep_acl_fresh(self.client, self.attempt(&by)).await {
-                Ok(Some(false)) => return Ok(false),
-                Ok(Some(true)) => {
+                Ok(CancelOutcome::NothingToCancel) => return Ok(false),
+                Ok(CancelOutcome::Cancelled) => {
                     let CancelCall { task, reason, layout, .. } = self;
                     let root = layout.root();
                     tracing::warn!(
@@ -60,63 +70,92 @@ impl CancelCall<'_> {
                     );
                     return Ok(true);
                 }
-                // The task moved after it was located, so locate it again.
-                Ok(None) => backoff.wait().await,
+                Ok(CancelOutcome::Conflict) => backoff.wait().await,
                 Err(error) => backoff.retry_on_disconnect(self.client, error).await?,
             }
         }
     }
 
-    /// Tries once to cancel the task, using the cancellation ID `by`. Returns `None` if the caller
-    /// should retry.
-    async fn attempt(&self, by: &str) -> Result<Option<bool>, Error> {
-        let found = locate(self.client, self.layout, self.task).await?;
-        let (path, worker, data, stat) = match found {
-            None | Some(Location::Done(..)) => return Ok(Some(false)),
+    /// Tries once to cancel the task, using the cancellation ID `by`.
+    async fn attempt(&self, by: &str) -> Result<CancelOutcome, Error> {
+        match locate(self.client, self.layout, self.task).await? {
+            None | Some(Location::Done(..)) => Ok(CancelOutcome::NothingToCancel),
             Some(Location::Dead(data, _)) => {
                 // We may have created this dead letter ourselves, in an earlier attempt whose reply
                 // was lost.
-                let ours = decode::<DeadHead>(&data).is_ok_and(|(head, _)| head.by == by);
-                return Ok(Some(ours));
+                let is_own = decode::<DeadHead>(&data).is_ok_and(|(head, _)| head.by == by);
+                Ok(if is_own { CancelOutcome::Cancelled } else { CancelOutcome::NothingToCancel })
             }
             Some(Location::Waiting(data, stat)) => {
-                (self.layout.task(self.task), String::new(), data, stat)
+                self.replace_with_letter(self.layout.task(self.task), "", &data, &stat, by).await
             }
             Some(Location::Assigned { worker, data, stat }) => {
-                if let Ok((head, payload)) = decode::<TaskHead>(&data) {
-                    // A task that has been retried since its cancellation can be cancelled again.
-                    if let Some(mark) = head.mark()
-                        && (mark.by == by || mark.then != Sequel::Retry)
-                    {
-                        return Ok(Some(mark.by == by));
-                    }
-                    if may_mark(self.client, self.layout, &worker, &stat).await? {
-                        match self.mark(&worker, head, payload, &stat, by).await {
-                            Ok(()) => return Ok(Some(true)),
-                            Err(error) if is_conflict_at(&error, 0) => return Ok(None),
-                            Err(error) if !is_refusal(&error) => return Err(error),
-                            Err(_) => {}
-                        }
-                    }
+                // A mark is preferred, because the task then keeps its key and its limits until
+                // its handler has ended.
+                if let Some(outcome) = self.try_mark(&worker, &data, &stat, by).await? {
+                    return Ok(outcome);
                 }
-                (self.layout.assignment(&worker, self.task), worker, data, stat)
+                let path = self.layout.assignment(&worker, self.task);
+                self.replace_with_letter(path, &worker, &data, &stat, by).await
             }
-        };
+        }
+    }
+
+    /// Cancels an assigned task with a mark. Returns `None` if the assignment cannot have one.
+    async fn try_mark(
+        &self,
+        worker: &str,
+        data: &Bytes,
+        stat: &Stat,
+        by: &str,
+    ) -> Result<Option<CancelOutcome>, Error> {
+        let Ok((head, payload)) = decode::<TaskHead>(data) else { return Ok(None) };
+        if let Some(mark) = head.mark() {
+            // Our own mark counts whatever its sequel. Writing it again could undo a later retry.
+            if mark.by == by {
+                return Ok(Some(CancelOutcome::Cancelled));
+            }
+            // A task that has been retried since its cancellation can be cancelled again.
+            if mark.then != Sequel::Retry {
+                return Ok(Some(CancelOutcome::NothingToCancel));
+            }
+        }
+
+        if !may_mark(self.client, self.layout, worker, stat).await? {
+            return Ok(None);
+        }
+        match self.write_mark(worker, head, payload, stat, by).await {
+            Ok(()) => Ok(Some(CancelOutcome::Cancelled)),
+            Err(error) if is_conflict_at(&error, 0) => Ok(Some(CancelOutcome::Conflict)),
+            Err(error) if is_refusal(&error) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Replaces the task's znode at `path` with a dead letter. A waiting task has no `worker`.
+    async fn replace_with_letter(
+        &self,
+        path: String,
+        worker: &str,
+        data: &Bytes,
+        stat: &Stat,
+        by: &str,
+    ) -> Result<CancelOutcome, Error> {
         let creator = self.layout.creator(self.client).await?;
-        let ops = self.ops(&creator, path, &worker, &data, &stat, by);
+        let ops = self.letter_ops(&creator, path, worker, data, stat, by);
         match commit_settlement(self.client, self.layout, self.task, ops).await {
-            Ok(_) => Ok(Some(true)),
-            Err(error) if is_conflict_at(&error, 0) => Ok(None),
+            Ok(_) => Ok(CancelOutcome::Cancelled),
+            Err(error) if is_conflict_at(&error, 0) => Ok(CancelOutcome::Conflict),
             // The parent znode of the dead letters was deleted manually. Recreate it and retry.
             Err(error) if error.op_index() == Some(1) && error.is(NoNode) => {
                 self.layout.prepare(self.client).await?;
-                Ok(None)
+                Ok(CancelOutcome::Conflict)
             }
             Err(error) => Err(error),
         }
     }
 
-    async fn mark(
+    async fn write_mark(
         &self,
         worker: &str,
         head: TaskHead,
@@ -134,7 +173,9 @@ impl CancelCall<'_> {
         Ok(())
     }
 
-    fn ops(
+    /// Returns the operations that delete the task's znode and then create its dead letter. The
+    /// caller tells their errors apart by these positions.
+    fn letter_ops(
         &self,
         creator: &Creator,
         path: String,

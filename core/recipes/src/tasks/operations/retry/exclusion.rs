@@ -68,13 +68,15 @@ impl<'a> Exclusion<'a> {
             contests.push(OptionFuture::from(is_first.then(|| self.contest(letter))));
         }
         let contests = join_all(contests).await;
+
         let mut admissions = Vec::with_capacity(letters.len());
         for ((letter, path), contest) in letters.iter().zip(paths).zip(contests) {
             let holder = path.as_ref().and_then(|path| self.holders.get(path)).cloned();
             let contest =
                 contest.transpose()?.or(holder.map(Err)).unwrap_or(Ok(Reservation::default()));
+            // A task that has reserved a key or a schedule holds it for the rest of this multi.
             let holder = match &contest {
-                Ok(claim) => (!claim.ops.is_empty()).then_some(&letter.task),
+                Ok(reservation) => (!reservation.ops.is_empty()).then_some(&letter.task),
                 Err(holder) => Some(holder),
             };
             self.holders.extend(path.zip(holder.cloned()));

@@ -24,8 +24,8 @@ pub(super) async fn retry_stopping(
     latest: &LatestTasks<'_>,
     task: &TaskId,
 ) -> Result<RetryOutcome, Error> {
-    // The cancellation that a write may have changed although its reply was lost.
     let mut backoff = Backoff::new();
+    // The cancellation that a write may have changed although its reply was lost.
     let mut doubted = None;
     loop {
         match attempt(client, layout, latest, task, &mut doubted).await {
@@ -47,6 +47,8 @@ async fn attempt(
     doubted: &mut Option<String>,
 ) -> Result<RetryOutcome, Error> {
     let found = none_if_unreadable(locate(client, layout, task).await)?.flatten();
+    // If that cancellation no longer stands, the write counts as applied. Repeating it could undo
+    // a later cancellation.
     if let Some(by) = doubted
         && found
             .as_ref()
@@ -55,15 +57,18 @@ async fn attempt(
     {
         return Ok(RetryOutcome::Revived);
     }
+
     let Some(mut marked) = found.and_then(|found| found.marked(task)) else {
         return Ok(RetryOutcome::NotFailed);
     };
     let Some(letter) = marked.pending_letter() else { return Ok(RetryOutcome::NotFailed) };
+
     let Reservation { mut ops, key } =
         match Exclusion::new(client, layout, latest).admit(&[&letter]).await?.pop() {
             Some(Err(reason)) => return Ok(RetryOutcome::Refused(reason)),
             admission => admission.and_then(Result::ok).unwrap_or_default(),
         };
+
     marked.mark.then = Sequel::Retry;
     ops.extend(marked.write_ops(layout));
     bulk::multi(client, ops).await.inspect_err(|error| {

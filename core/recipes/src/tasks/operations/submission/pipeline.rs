@@ -49,7 +49,11 @@ impl Submission<'_> {
             {
                 in_flight.push_back(SentRequest::send(&self.client, marker.as_ref(), request));
             }
+            // The next submission only has to follow these requests, not their replies.
             drop(turn.take());
+
+            // The requests behind a failed one can still be applied, so every reply is handled.
+            // The caller receives the first error.
             let Some((request, reply)) = in_flight.next().await else { return outcome };
             let handled = match reply {
                 Ok(last) if self.is_exhausted(&request, &last) => {
@@ -69,7 +73,10 @@ impl Submission<'_> {
         }
     }
 
-    /// Builds the request for the next admitted tasks.
+    /// Builds the request for the next admitted tasks, and removes them from `todo`. Returns `None`
+    /// if there are none.
+    ///
+    /// A task shares its multi with its key and its receipts, so they are written all or none.
     pub(super) fn next_creation(&mut self, creator: &Creator) -> Option<Draft> {
         let path = self.checkpoint.numbering().new_task_path(self.layout);
         let floor = self.sequencer.floor(&self.checkpoint);
@@ -87,35 +94,47 @@ impl Submission<'_> {
             let sizes = receipt.iter().chain([&create]).map(|op| self.client.multi_op_size(op));
             bytes += sizes.sum::<usize>() + key_bytes(self.layout, head);
             bytes += self.row_receipts.size_of(creator, &self.client, index);
+            // The first task is sent whatever its size. One that does not fit waits for the next
+            // request, so nothing may be taken from `self` before this check.
             if !creates.is_empty() && bytes > batch_limit(&self.client) {
                 break;
             }
-            let key = (!head.options.key.is_empty()).then(|| match self.takeovers.remove(&index) {
-                Some(key) => key.take_over(&head.id, &mut ops),
-                None => {
-                    let key_path = self.layout.key(&head.options.key);
-                    GuardedKey::create(
-                        creator,
-                        &self.client,
-                        key_path,
-                        &head.id,
-                        self.guards_keys,
-                        &mut ops,
-                    )
-                }
-            });
+
+            let key = self.add_key_ops(creator, index, &mut ops);
             ops.extend(receipt);
             self.todo.pop_first();
             self.admitted -= 1;
             contents.tasks.push((index, key));
             creates.push(create);
         }
+
         let indices = contents.tasks.iter().map(|(index, _)| *index);
         ops.extend(self.row_receipts.ops(creator, &self.client, indices));
+        // The creates must come last, in the order of `contents.tasks`. `created_task` reads only
+        // the multi's last result, and `record_applied` counts down from that ID.
         ops.extend(creates);
         (!ops.is_empty()).then_some(Draft { contents, ops })
     }
 
+    /// Appends the operations that write the key of the task at `index`, if it has one.
+    fn add_key_ops(
+        &mut self,
+        creator: &Creator,
+        index: usize,
+        ops: &mut Vec<MultiOp>,
+    ) -> Option<GuardedKey> {
+        let (head, _) = &self.items[index];
+        if head.options.key.is_empty() {
+            return None;
+        }
+        if let Some(key) = self.takeovers.remove(&index) {
+            return Some(key.take_over(&head.id, ops));
+        }
+        let path = self.layout.key(&head.options.key);
+        Some(GuardedKey::create(creator, &self.client, path, &head.id, self.guards_keys, ops))
+    }
+
+    /// Builds the request for the next replacement, and removes it from `replacements`.
     pub(super) fn next_replacement(&mut self, creator: &Creator) -> Option<Draft> {
         let (index, Replacement { task, key, mut ops }) = self.replacements.pop_first()?;
         ops.extend(receipt_ops(creator, self.layout, &self.items[index].0.id));
@@ -129,6 +148,7 @@ impl Submission<'_> {
         let Contents { tasks, replaced, .. } = request.contents;
         self.has_written = true;
         let mut keys = Vec::new();
+        // No other write can come between the creates of a multi, so their numbers are consecutive.
         for ((index, key), task) in tasks.into_iter().rev().zip(downwards_from(last)) {
             match key {
                 Some(key) if replaced.is_some() => key.applied(),
@@ -162,21 +182,27 @@ impl Submission<'_> {
     /// Handles a request that has failed. Returns `error` unless the request can be sent at once.
     fn handle_failure(&mut self, request: SentRequest, error: Error) -> Result<(), Error> {
         if may_have_applied(&error) {
+            // Sending it again could create its tasks twice, so recovery has to decide.
             self.lost.push(request);
             return Err(error);
         }
+
         let is_due_to_marker = request.stamp.as_ref().is_some_and(|stamp| stamp.on_failure(&error));
         let has_keys = request.contents.tasks.iter().any(|(_, key)| key.is_some());
         let creates = request.contents.replaced.is_none();
         let len = request.contents.tasks.len();
         self.requeue(request);
+
         match error.kind() {
             _ if is_due_to_marker => {}
             _ if is_receipt_conflict(self.layout, &error) => return Err(error),
+            // A parent may be missing. The next turn then creates the queue's znodes.
             Protocol(NoNode) if creates => self.refuted = Some(self.checkpoint),
             // Another client has changed a key or the replaced task.
             Protocol(NoNode | NodeExists | BadVersion) if has_keys => {}
+            // The client's default ACL may deny the guards, so try once without them.
             Protocol(NoAuth) if has_keys && creates && take(&mut self.guards_keys) => {}
+            // There may still be room for fewer tasks.
             Protocol(QuotaExceeded) if len > 1 => self.max_request_len = len / 2,
             _ => return Err(explain_refusal(error, self.layout)),
         }

@@ -111,12 +111,14 @@ impl Recovery<'_> {
         let synced = client.sync(layout.root());
         let parent = client.exists(&layout.tasks());
         synced.await?;
+        // Numbers start over in a recreated queue, where the checkpoint bounds nothing.
         let parent = parent.await?.filter(|parent| parent.czxid == checkpoint.tasks.czxid);
         let floor =
             unproven.iter().map(|request| lost[request.at].contents.floor).min().unwrap_or(0);
         let numbers = parent.map_or(0..u64::MAX, |parent| {
             floor.max(checkpoint.next_number())..checkpoint.numbering().next_number(&parent)
         });
+
         // Any task of a request reveals the numbers of the others.
         let mut wanted = HashMap::new();
         for Unproven { at, .. } in unproven {
@@ -135,6 +137,9 @@ impl Recovery<'_> {
             if missing == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         let visited = visit_tasks(client, layout, numbers.clone(), visit).await?;
+
+        // A task that the search could not read may be one of ours. A request is therefore only
+        // absent if every number in the range is accounted for.
         let has_read_all = visited.count == numbers.end.saturating_sub(numbers.start);
         let is_planted = is_planted(client, Failpoint::ResendUnproven);
         for &Unproven { at, may_be_absent } in unproven {
