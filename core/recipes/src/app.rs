@@ -62,6 +62,7 @@ pub use self::builder::AppBuilder;
 pub use self::handlers::Handlers;
 pub use self::job::{Job, JobInfo};
 pub use self::output::Output;
+use self::output::OutputParts;
 use self::protocol::AppDefinition;
 #[doc(hidden)]
 pub use self::settings::ClientSettings;
@@ -183,7 +184,8 @@ impl App {
         name: &str,
         calls: Vec<(Output<Value>, TaskOptions)>,
     ) -> Result<Vec<Job<Value>>, Error> {
-        let jobs = calls.into_iter().map(|(arguments, it)| self.prepare(name, arguments, it));
+        let jobs =
+            calls.into_iter().map(|(arguments, options)| self.prepare(name, arguments, options));
         let batch = JobBatch::new(jobs.collect::<Result<_, _>>()?, false)?;
         let jobs = batch.find_or_submit(self.queue()?).boxed().await?;
         Ok(jobs.into_iter().map(|job| Job::untyped(self.clone(), job)).collect())
@@ -203,7 +205,7 @@ impl App {
         if !options.inputs.is_empty() {
             return Err(invalid("pass each input as an argument, not as an option".to_owned()));
         }
-        let (json, inputs) = arguments.into_parts(self).map_err(invalid)?;
+        let OutputParts { json, inputs } = arguments.into_parts(self).map_err(invalid)?;
         let inputs = inputs.into_iter().map(|(pointer, job)| (format!("/args{pointer}"), job));
         let options = options.name(name).with_job_key(name).inputs(inputs);
         Ok((format!(r#"{{"args":{json}}}"#).into(), options))

@@ -148,9 +148,12 @@ impl AttemptError {
     }
 
     pub(super) fn failed(failure: Failure, delay: Option<Duration>) -> AttemptError {
-        let trace = String::new();
-        let error_type = Some(String::new());
-        AttemptError(HandlerOutcome::Failed { failure, trace, error_type, delay })
+        AttemptError(HandlerOutcome::Failed {
+            failure,
+            trace: String::new(),
+            error_type: Some(String::new()),
+            delay,
+        })
     }
 }
 
@@ -251,7 +254,9 @@ impl Attempts {
     }
 
     pub(super) fn cancel_all(&self) {
-        self.0.borrow().values().for_each(|cancellation| cancellation.set());
+        for cancellation in self.0.borrow().values() {
+            cancellation.set();
+        }
     }
 
     pub(super) async fn wait_until_empty(&self) {

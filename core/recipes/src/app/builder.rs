@@ -96,7 +96,9 @@ impl AppBuilder {
         let settings = settings.map_or_else(|| ClientSettings::of(&options), Ok)?;
         let lookup = |name: &str| std::env::var(name).ok();
         let (hosts, described) = settings.clone().describe(lookup)?;
-        (definition.root, definition.hosts, definition.client) = (root, hosts, described.parse()?);
+        definition.root = root;
+        definition.hosts = hosts;
+        definition.client = described.parse()?;
         let client_builder = settings.with_environment(lookup)?.apply(options)?;
         Ok(App(Arc::new(Inner { definition, client_builder, grace, connection: OnceLock::new() })))
     }

@@ -92,7 +92,7 @@ struct Reader {
     starts: mpsc::UnboundedSender<Start>,
 }
 
-struct Runner {
+struct ChildRunner {
     channel: &'static Channel,
     app: App,
     functions: HandlerTable,
@@ -136,7 +136,7 @@ pub(super) async fn work(
     let is_stopping = Arc::<AtomicBool>::default();
     let (starts, waiting) = mpsc::unbounded_channel();
     let reader = Reader { channel, attempts: attempts.clone(), starts };
-    let runner = Runner {
+    let runner = ChildRunner {
         channel,
         app: app.clone(),
         functions,
@@ -187,11 +187,15 @@ impl Reader {
                     details,
                     ..
                 }) => {
-                    let name = name.into_owned();
-                    let payload = payload.into_owned().into();
                     let start = Start {
                         run,
-                        assignment: Assignment { task: id, payload, attempt, token, name },
+                        assignment: Assignment {
+                            task: id,
+                            payload: payload.into_owned().into(),
+                            attempt,
+                            token,
+                            name: name.into_owned(),
+                        },
                         details,
                         deadline: deadline_ms.map(Duration::from_millis),
                         concurrency,
@@ -211,7 +215,7 @@ impl Reader {
     }
 }
 
-impl Runner {
+impl ChildRunner {
     /// Runs the starts in order, and returns once all have been answered.
     async fn run(self, mut starts: mpsc::UnboundedReceiver<Start>) {
         let mut running = JoinSet::new();

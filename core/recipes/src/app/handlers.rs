@@ -14,6 +14,7 @@ use tokio::task::spawn;
 use super::attempt::{Attempt, AttemptError, Notice, Run};
 use super::json_text::check_integers;
 use super::output::Output;
+use super::output::OutputParts;
 use super::task::{Parameters, Task};
 use super::threads::ThreadPool;
 use crate::base::session::invalid_argument;
@@ -117,7 +118,8 @@ impl<S: Send + Sync + 'static> Handlers<S> {
         T: Into<Output<R>>,
     {
         self.blocking_by_name(task.name().to_owned(), move |attempt, arguments| {
-            let arguments = P::from_array(arguments).map_err(|it| attempt.run.decline(&it))?;
+            let arguments =
+                P::from_array(arguments).map_err(|reason| attempt.run.decline(&reason))?;
             Ok(handler(attempt, arguments)?.into().cast())
         })
     }
@@ -243,7 +245,7 @@ impl Run {
         if let Some(name) = kwargs.keys().next() {
             return Err(self.decline(&format!("pass the argument {name:?} by position")));
         }
-        check_integers(payload).and_then(|()| convert(args)).map_err(|it| self.decline(&it))
+        check_integers(payload).and_then(|()| convert(args)).map_err(|reason| self.decline(&reason))
     }
 
     fn decline(&self, problem: &str) -> AttemptError {
@@ -261,8 +263,10 @@ impl Run {
             return Ok(HandlerOutcome::GivenBack);
         }
         let name = &self.assignment.name;
-        let invalid = |it: &str| AttemptError::fatal(format!("task {name}: invalid result: {it}"));
-        let (json, inputs) = output.into_parts(&self.app).map_err(|it| invalid(&it))?;
+        let invalid =
+            |reason: &str| AttemptError::fatal(format!("task {name}: invalid result: {reason}"));
+        let OutputParts { json, inputs } =
+            output.into_parts(&self.app).map_err(|reason| invalid(&reason))?;
         match &inputs[..] {
             [] => Ok(HandlerOutcome::Done(json.into())),
             [(pointer, job)] if pointer.is_empty() => Ok(HandlerOutcome::Forwarded(job.clone())),

@@ -120,8 +120,9 @@ impl<R: DeserializeOwned> Job<R> {
     /// and `INVALID_ARGUMENT` if the result does not have the type `R`. Also returns the errors of
     /// [`TaskQueue::result`](crate::TaskQueue::result).
     pub async fn result(&self) -> Result<R, Error> {
-        let invalid =
-            |it| invalid_argument(format!("cannot convert the result of job {}: {it}", self.id));
+        let invalid = |error| {
+            invalid_argument(format!("cannot convert the result of job {}: {error}", self.id))
+        };
         let json = result(&self.app, &self.id).await?;
         if self.is_untyped {
             check_integers(&json).map_err(invalid)?;

@@ -21,7 +21,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const WARNING_DELAY: Duration = Duration::from_secs(2);
 
 /// The parts of a worker that each of its attempts needs.
-struct Runner {
+struct LocalRunner {
     app: App,
     host: Arc<HostHandle>,
     functions: HandlerTable,
@@ -86,7 +86,7 @@ async fn serve(
 ) -> Result<(), Error> {
     let host = worker.worker().host().clone();
     let attempts = Attempts::default();
-    let runner = Arc::new(Runner { app: app.clone(), host, functions, attempts });
+    let runner = Arc::new(LocalRunner { app: app.clone(), host, functions, attempts });
     let remaining = CancelOnDrop(&runner.attempts);
     let drain = async {
         stop.next().await;
@@ -106,7 +106,7 @@ async fn serve(
     stopped
 }
 
-impl Runner {
+impl LocalRunner {
     /// Starts and cancels attempts until the worker has ended.
     async fn dispatch(self: &Arc<Self>) {
         while let Some(event) = self.host.next_offer().await {

@@ -30,8 +30,12 @@ struct Encoded {
     inputs: Vec<(String, Job<Value>)>,
 }
 
-/// The JSON text of a value, and the pointer and the job of each placeholder in it.
-pub(super) type Parts = (String, Vec<(String, TaskId)>);
+/// An encoded value whose inputs all belong to the App's queue.
+pub(super) struct OutputParts {
+    pub(super) json: String,
+    /// The JSON pointer and the job of each placeholder.
+    pub(super) inputs: Vec<(String, TaskId)>,
+}
 
 impl<T> Output<T> {
     fn new(encoded: Result<Encoded, String>) -> Output<T> {
@@ -64,7 +68,7 @@ impl<T> Output<T> {
     }
 
     /// Fails if the value is not JSON, or if an input does not belong to the queue of `app`.
-    pub(super) fn into_parts(self, app: &App) -> Result<Parts, String> {
+    pub(super) fn into_parts(self, app: &App) -> Result<OutputParts, String> {
         let Encoded { json, inputs } = self.encoded?;
         let own = |(pointer, job): (String, Job<Value>)| {
             if job.app.has_queue_of(app) {
@@ -79,7 +83,7 @@ impl<T> Output<T> {
                 ))
             }
         };
-        Ok((json, inputs.into_iter().map(own).collect::<Result<_, _>>()?))
+        Ok(OutputParts { json, inputs: inputs.into_iter().map(own).collect::<Result<_, _>>()? })
     }
 }
 

@@ -336,20 +336,15 @@ impl SupervisorMessage<'_> {
         let Assignment { task, payload, attempt, token, name } = task;
         // A payload that is not UTF-8 is not JSON. The child rejects the replacement as such.
         let payload = std::str::from_utf8(payload).unwrap_or("\u{fffd}");
-        let id = task.clone();
-        let attempt = *attempt;
-        let token = *token;
-        let name = name.into();
-        let payload = payload.into();
         let [time_limit_ms, heartbeat_ms] =
             [terms.time_limit, terms.heartbeat].map(|limit| limit.map(millis));
         SupervisorMessage::Start {
             run,
-            id,
-            name,
-            payload,
-            attempt,
-            token,
+            id: task.clone(),
+            name: name.into(),
+            payload: payload.into(),
+            attempt: *attempt,
+            token: *token,
             confirm: true,
             deadline_ms: deadline.map(millis),
             concurrency,

@@ -26,10 +26,21 @@ const VERBATIM: [(&str, &str); 4] = [
     ("sasl_user", "PINFOLD_SASL_USER"),
 ];
 
-/// The passwords and their variables. A password applies only if one of the listed options is set.
-const PASSWORDS: [(&str, &str, &[&str]); 2] = [
-    ("tls_store_password", "PINFOLD_TLS_PASSWORD", &["tls_ca_file", "tls_cert_file"]),
-    ("sasl_password", "PINFOLD_SASL_PASSWORD", &["sasl_user"]),
+/// A password option and its environment variable.
+struct Password {
+    option: &'static str,
+    variable: &'static str,
+    /// The variable applies only if one of these options is set.
+    users: &'static [&'static str],
+}
+
+const PASSWORDS: [Password; 2] = [
+    Password {
+        option: "tls_store_password",
+        variable: "PINFOLD_TLS_PASSWORD",
+        users: &["tls_ca_file", "tls_cert_file"],
+    },
+    Password { option: "sasl_password", variable: "PINFOLD_SASL_PASSWORD", users: &["sasl_user"] },
 ];
 
 /// Client options by their names in the bindings' API table.
@@ -91,7 +102,8 @@ impl ClientSettings {
     }
 
     pub(super) fn parse(self) -> Result<Settings, Error> {
-        Settings::deserialize(Json::Object(self.0)).map_err(|it| invalid_argument(it.to_string()))
+        Settings::deserialize(Json::Object(self.0))
+            .map_err(|error| invalid_argument(error.to_string()))
     }
 
     fn set(&mut self, option: &str, value: impl Into<Json>) {
@@ -109,7 +121,7 @@ impl ClientSettings {
                 self.set(option, value);
             }
         }
-        for (option, name, users) in PASSWORDS {
+        for Password { option, variable: name, users } in PASSWORDS {
             if !self.is_set(option) && users.iter().any(|user| self.is_set(user)) {
                 self.set(option, lookup(name));
             }
@@ -151,7 +163,7 @@ fn named(options: &Options) -> Result<Map<String, Json>, Error> {
         }
     };
     let tls = options.tls.as_ref();
-    let file = |file: Option<&std::path::PathBuf>| json!(file.map(|it| it.to_string_lossy()));
+    let file = |file: Option<&std::path::PathBuf>| json!(file.map(|path| path.to_string_lossy()));
     let values = [
         ("hosts", json!(options.hosts)),
         ("session_timeout_ms", json!(millis(options.session_timeout))),
@@ -159,12 +171,12 @@ fn named(options: &Options) -> Result<Map<String, Json>, Error> {
         ("auth", credentials(&options.auth)),
         ("default_acl", entries(&options.default_acl)),
         ("max_request_bytes", json!(options.max_request)),
-        ("tls_ca_file", file(tls.and_then(|it| it.ca_file.as_ref()))),
-        ("tls_cert_file", file(tls.and_then(|it| it.cert_file.as_ref()))),
-        ("tls_key_file", file(tls.and_then(|it| it.key_file.as_ref()))),
-        ("tls_store_password", json!(tls.map(|it| &it.store_password))),
-        ("tls_verify", json!(tls.map(|it| format!("{:?}", it.verify).to_lowercase()))),
-        ("tls_server_name", json!(tls.map(|it| &it.server_name))),
+        ("tls_ca_file", file(tls.and_then(|tls| tls.ca_file.as_ref()))),
+        ("tls_cert_file", file(tls.and_then(|tls| tls.cert_file.as_ref()))),
+        ("tls_key_file", file(tls.and_then(|tls| tls.key_file.as_ref()))),
+        ("tls_store_password", json!(tls.map(|tls| &tls.store_password))),
+        ("tls_verify", json!(tls.map(|tls| format!("{:?}", tls.verify).to_lowercase()))),
+        ("tls_server_name", json!(tls.map(|tls| &tls.server_name))),
         ("sasl_user", json!(sasl_user)),
         ("sasl_password", json!(sasl_password)),
     ];
@@ -172,13 +184,14 @@ fn named(options: &Options) -> Result<Map<String, Json>, Error> {
 }
 
 fn credentials(auth: &[(String, Bytes)]) -> Json {
-    let secret = |it: &Bytes| str::from_utf8(it).map_or_else(|_| json!(it[..]), Json::from);
+    let secret =
+        |bytes: &Bytes| str::from_utf8(bytes).map_or_else(|_| json!(bytes[..]), Json::from);
     auth.iter().map(|(scheme, bytes)| json!([scheme, secret(bytes)])).collect()
 }
 
 fn entries(acl: &[Acl]) -> Json {
     acl.iter()
-        .map(|it| json!({"perms": it.perms, "scheme": it.id.scheme, "id": it.id.id}))
+        .map(|entry| json!({"perms": entry.perms, "scheme": entry.id.scheme, "id": entry.id.id}))
         .collect()
 }
 

@@ -26,13 +26,24 @@ use self::schedule::Declaration;
 use crate::base::session::invalid_argument;
 use crate::tasks::model::options::TaskOptions;
 
-/// The options that the job of `on_failure` cannot have, because a failure can neither call a
-/// function nor wait for jobs. Each comes with its description and the options that depend on it.
-const LOST_ON_FAILURE: [(&str, &str, &[&str]); 4] = [
-    ("key", "its key", &["key_until", "replace"]),
-    ("limit_key", "its limits", &["max_running", "max_starts", "period_ms"]),
-    ("fairness_key", "its fairness key", &[]),
-    ("after", "its option after", &[]),
+/// An option that the job of `on_failure` cannot have, because a failure can neither call a
+/// function nor wait for jobs.
+struct LostOption {
+    name: &'static str,
+    description: &'static str,
+    /// The options that depend on this one.
+    dependents: &'static [&'static str],
+}
+
+const LOST_ON_FAILURE: [LostOption; 4] = [
+    LostOption { name: "key", description: "its key", dependents: &["key_until", "replace"] },
+    LostOption {
+        name: "limit_key",
+        description: "its limits",
+        dependents: &["max_running", "max_starts", "period_ms"],
+    },
+    LostOption { name: "fairness_key", description: "its fairness key", dependents: &[] },
+    LostOption { name: "after", description: "its option after", dependents: &[] },
 ];
 
 /// The defaults, the defined tasks and the declared schedules of one App.
@@ -44,11 +55,11 @@ struct Registry {
     defaults: Given,
     /// The task that the defaults have as `on_failure`, unless they only name it.
     default_handler: Option<Template>,
-    state: Mutex<State>,
+    state: Mutex<RegistryState>,
 }
 
 #[derive(Default)]
-struct State {
+struct RegistryState {
     /// The defined tasks, under their names and their aliases.
     tasks: HashMap<String, Template>,
     schedules: BTreeMap<String, Declaration>,
@@ -118,23 +129,30 @@ impl Templates {
 }
 
 impl Registry {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, RegistryState> {
         lock(&self.state)
     }
 
     /// Returns a task that has only the defaults.
     fn with_defaults(self: &Arc<Self>, name: String, aliases: Vec<String>) -> Definition {
-        let is_own = |handler: &str| handler == name || aliases.iter().any(|it| it == handler);
+        let is_own =
+            |handler: &str| handler == name || aliases.iter().any(|alias| alias == handler);
         // The task that handles all failures must not receive its own.
         let (given, handler) = if self.defaults.on_failure().is_some_and(is_own) {
             (self.defaults.without(["on_failure"]), None)
         } else {
             (self.defaults.clone(), self.default_handler.clone())
         };
-        let app = Arc::downgrade(self);
-        let dialect = self.dialect;
-        let options = Ok(TaskOptions::new());
-        Definition { app, dialect, name, aliases, given, options, handler, has_own_key: false }
+        Definition {
+            app: Arc::downgrade(self),
+            dialect: self.dialect,
+            name,
+            aliases,
+            given,
+            options: Ok(TaskOptions::new()),
+            handler,
+            has_own_key: false,
+        }
     }
 
     /// Returns the task that is defined under `name`, or else one with the defaults.
@@ -149,13 +167,10 @@ impl Definition {
         let handler = if overrides.mentions("on_failure") { handler } else { self.handler.clone() };
         let given = self.given.clone().with(overrides);
         given.check_early(self.dialect)?;
-        let app = self.app.clone();
-        let name = self.name.clone();
-        let aliases = self.aliases.clone();
         Ok(Definition {
-            app,
-            name,
-            aliases,
+            app: self.app.clone(),
+            name: self.name.clone(),
+            aliases: self.aliases.clone(),
             given,
             options: Ok(TaskOptions::new()),
             handler,
@@ -169,7 +184,9 @@ impl Template {
         definition.options = definition.given.convert(definition.dialect);
         let template = Template(Arc::new(definition));
         // The task that an option only names may be defined later, and is then checked at a submit.
-        template.0.handler.iter().for_each(|handler| template.warn_of_losses(handler));
+        if let Some(handler) = &template.0.handler {
+            template.warn_of_losses(handler);
+        }
         template
     }
 
@@ -194,7 +211,9 @@ impl Template {
         let Some(app) = self.0.app.upgrade() else { return };
         let names = [&self.0.name].into_iter().chain(&self.0.aliases);
         app.state().tasks.extend(names.map(|name| (name.clone(), self.clone())));
-        self.handler().iter().for_each(|handler| self.warn_of_losses(handler));
+        if let Some(handler) = self.handler() {
+            self.warn_of_losses(&handler);
+        }
     }
 
     /// Returns `true` if the jobs have an `on_failure` task, which the App's default may not give.
@@ -208,7 +227,8 @@ impl Template {
         if !self.has_on_failure() {
             return self.clone();
         }
-        let options = self.0.options.clone().and_then(|it| self.with_handler(it, &mut Vec::new()));
+        let options =
+            self.0.options.clone().and_then(|options| self.with_handler(options, &mut Vec::new()));
         Template(Arc::new(Definition { options, ..(*self.0).clone() }))
     }
 
@@ -226,7 +246,7 @@ impl Template {
         self.warn_of_losses(&handler);
         let lost = handler
             .losses()
-            .flat_map(|(name, _, dependents)| [name].into_iter().chain(dependents.iter().copied()));
+            .flat_map(|option| [option.name].into_iter().chain(option.dependents.iter().copied()));
         let own = handler.0.given.without(lost).convert(handler.0.dialect)?;
         let own = handler.with_handler(own.with_job_key(&handler.0.name), enclosing)?;
         Ok(if own == TaskOptions::new() { options } else { options.on_failure_options(own) })
@@ -238,17 +258,16 @@ impl Template {
     }
 
     /// Returns the entries of [`LOST_ON_FAILURE`] that apply to this task as a handler.
-    fn losses(
-        &self,
-    ) -> impl Iterator<Item = (&'static str, &'static str, &'static [&'static str])> {
+    fn losses(&self) -> impl Iterator<Item = LostOption> {
         let given = &self.0.given;
         let is_lost = |name| given.is_function(name) || (name == "after" && given.is_set(name));
-        LOST_ON_FAILURE.into_iter().filter(move |(name, ..)| is_lost(*name))
+        LOST_ON_FAILURE.into_iter().filter(move |option| is_lost(option.name))
     }
 
     /// Warns once. An error would break the programs of releases that ignored these options.
     fn warn_of_losses(&self, handler: &Template) {
-        let (names, losses): (Vec<_>, Vec<_>) = handler.losses().map(|it| (it.0, it.1)).unzip();
+        let (names, losses): (Vec<_>, Vec<_>) =
+            handler.losses().map(|option| (option.name, option.description)).unzip();
         let Some(app) = self.0.app.upgrade().filter(|_| !names.is_empty()) else { return };
         let dialect = self.0.dialect;
         let on_failure = dialect.option("on_failure");

@@ -23,19 +23,19 @@ const MIN_STACK_BYTES: usize = 2 << 20;
 
 /// A pool of threads. If it is dropped, each thread exits after its current call.
 #[derive(Default)]
-pub(super) struct ThreadPool(Arc<Shared>);
+pub(super) struct ThreadPool(Arc<SharedPool>);
 
 #[derive(Default)]
-struct Shared {
-    state: Mutex<State>,
+struct SharedPool {
+    state: Mutex<PoolState>,
     woken: Condvar,
 }
 
-type Call = Box<dyn FnOnce(&Shared) + Send>;
+type BlockingCall = Box<dyn FnOnce(&SharedPool) + Send>;
 
 #[derive(Default)]
-struct State {
-    calls: VecDeque<Call>,
+struct PoolState {
+    calls: VecDeque<BlockingCall>,
     threads: Vec<JoinHandle<()>>,
     /// The number of threads that are about to look at the queue.
     looking: usize,
@@ -59,7 +59,7 @@ impl ThreadPool {
         call: impl FnOnce() -> T + Send + 'static,
     ) -> oneshot::Receiver<thread::Result<T>> {
         let (sender, receiver) = oneshot::channel();
-        let call = Box::new(move |shared: &Shared| {
+        let call = Box::new(move |shared: &SharedPool| {
             let result = catch_unwind(AssertUnwindSafe(call));
             // The result makes room for another call, which must not start another thread.
             shared.lock().looking += 1;
@@ -99,13 +99,13 @@ impl Drop for ThreadPool {
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl SharedPool {
+    fn lock(&self) -> MutexGuard<'_, PoolState> {
         lock(&self.state)
     }
 
     /// Wakes or starts a thread if calls are waiting, unless one is about to look at them.
-    fn request_thread(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+    fn request_thread(self: &Arc<Self>, mut state: MutexGuard<'_, PoolState>) {
         if state.calls.is_empty() || state.looking > 0 {
             return;
         }
@@ -155,7 +155,7 @@ impl Shared {
                 state = self.lock();
             } else {
                 state.sleeping += 1;
-                let sleeps = |state: &mut State| state.wakeups == 0 && !state.is_closed;
+                let sleeps = |state: &mut PoolState| state.wakeups == 0 && !state.is_closed;
                 state = ignore_poison(self.woken.wait_while(state, sleeps));
                 state.wakeups = state.wakeups.saturating_sub(1);
             }
@@ -172,7 +172,9 @@ impl Shared {
 
     fn join(&self) {
         let threads = take(&mut self.lock().threads);
-        threads.into_iter().for_each(|thread| drop(thread.join()));
+        for thread in threads {
+            drop(thread.join());
+        }
     }
 }
 
@@ -190,7 +192,8 @@ mod tests {
         let pool = ThreadPool::default();
         let barrier = Arc::new(Barrier::new(20));
         let panicked = pool.spawn(|| std::panic::resume_unwind(Box::new(())));
-        let calls = std::iter::repeat_n(barrier, 20).map(|it| pool.spawn(move || it.wait()));
+        let calls =
+            std::iter::repeat_n(barrier, 20).map(|barrier| pool.spawn(move || barrier.wait()));
         assert!(try_join_all(calls).await.unwrap().iter().all(Result::is_ok));
         assert!(matches!(panicked.await, Ok(Err::<(), _>(_))));
     }
@@ -200,7 +203,7 @@ mod tests {
         for concurrency in [1, 3] {
             let pool = ThreadPool::default();
             let calls = stream::repeat_with(|| pool.spawn(|| ())).take(2_000);
-            assert!(calls.buffer_unordered(concurrency).all(async |it| it.is_ok()).await);
+            assert!(calls.buffer_unordered(concurrency).all(async |outcome| outcome.is_ok()).await);
             assert!(pool.0.lock().threads.len() <= concurrency);
             pool.join().await;
             assert!(pool.spawn(|| ()).await.is_err());

@@ -13,7 +13,7 @@ const LIMIT: usize = 65_536;
 /// A FIFO event queue that never blocks the producer.
 #[derive(Debug)]
 pub(crate) struct EventQueue<T> {
-    state: Mutex<State<T>>,
+    state: Mutex<EventsState<T>>,
     notify: Notify,
     /// Returns `true` for events that must never be evicted, such as requests that await a
     /// response.
@@ -21,7 +21,7 @@ pub(crate) struct EventQueue<T> {
 }
 
 #[derive(Debug)]
-struct State<T> {
+struct EventsState<T> {
     queue: VecDeque<T>,
     is_closed: bool,
     /// Whether an event has been evicted since the last read.
@@ -36,11 +36,11 @@ impl<T> EventQueue<T> {
     /// Creates a queue that never evicts events for which `is_pinned` returns `true`. Pinned events
     /// can push the queue past its limit, so they must be rare.
     pub(crate) fn with_pinned(is_pinned: fn(&T) -> bool) -> EventQueue<T> {
-        let state = State { queue: VecDeque::new(), is_closed: false, has_evicted: false };
+        let state = EventsState { queue: VecDeque::new(), is_closed: false, has_evicted: false };
         EventQueue { state: Mutex::new(state), notify: Notify::new(), is_pinned }
     }
 
-    fn state(&self) -> MutexGuard<'_, State<T>> {
+    fn state(&self) -> MutexGuard<'_, EventsState<T>> {
         lock(&self.state)
     }
 

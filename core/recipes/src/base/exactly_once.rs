@@ -94,10 +94,11 @@ impl MarkerNode {
     ) -> Result<(), Error> {
         let first = *done;
         let multi = |(index, ops): (usize, &Vec<MultiOp>)| {
-            let version = version_after(base_version, first + index);
-            let path = self.znode.path().to_owned();
-            let data = Some(Bytes::new());
-            let bump_marker = MultiOp::SetData { path, data, version };
+            let bump_marker = MultiOp::SetData {
+                path: self.znode.path().to_owned(),
+                data: Some(Bytes::new()),
+                version: version_after(base_version, first + index),
+            };
             self.client.multi(std::iter::once(bump_marker).chain(ops.iter().cloned()).collect())
         };
         let pending: Vec<_> = groups.iter().enumerate().map(multi).collect();

@@ -37,12 +37,12 @@ impl Guard {
         let (sender, lost) = watch::channel(None);
         let sender = Arc::new(sender);
         let lost_tx = Arc::downgrade(&sender);
-        let mut marked = lost.clone();
+        let mut reported = lost.clone();
         let task_client = client.clone();
         let task = tokio::spawn(async move {
             let removals = paths.iter().map(|path| wait_for_removal(&task_client, path, czxid));
             tokio::select! {
-                _ = marked.changed() => {}
+                _ = reported.changed() => {}
                 reason = wait_for_session_lapse(&task_client) => record_loss(&sender, reason),
                 (_, index, _) = select_all(removals.map(Box::pin)) => {
                     record_loss(&sender, format!("{} was removed", paths[index]));
@@ -74,13 +74,13 @@ impl Guard {
         let is_alive = is_alive(&self.client);
         if !is_alive && is_open(&self.client) {
             // A late response could extend the deadline before the task has seen it pass.
-            self.mark_lost(describe_silence(&self.client));
+            self.report_loss(describe_silence(&self.client));
         }
         is_alive && self.lost.borrow().is_none() && !self.task.is_finished()
     }
 
     /// Reports a loss that the holder has discovered before the background task.
-    pub(crate) fn mark_lost(&self, reason: String) {
+    pub(crate) fn report_loss(&self, reason: String) {
         if let Some(sender) = self.lost_tx.upgrade() {
             record_loss(&sender, reason);
         }
@@ -96,7 +96,7 @@ impl Guard {
             biased;
             written = write => written,
             reason = wait_for_session_lapse(&self.client) => {
-                self.mark_lost(reason.clone());
+                self.report_loss(reason.clone());
                 Err(Error::new(ConnectionLoss, reason).with_outcome(Outcome::MaybeApplied))
             }
         }

@@ -13,6 +13,14 @@ const GROWTH_STEP: usize = 16;
 
 type Chunk<K, V> = VecDeque<(K, V)>;
 
+/// The location of an entry.
+struct EntryPosition {
+    /// The index of the chunk.
+    index: usize,
+    /// The offset within the chunk.
+    at: usize,
+}
+
 /// An ordered map. With the default value type, it is an ordered set.
 #[derive(Debug)]
 pub(crate) struct PackedMap<K, V = ()> {
@@ -46,13 +54,14 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
 
     /// Returns the keys from `start` on, in ascending order.
     pub(crate) fn keys_from(&self, start: K) -> impl Iterator<Item = K> {
-        let (Ok((index, at)) | Err((index, at))) = self.search(start);
+        let (Ok(EntryPosition { index, at }) | Err(EntryPosition { index, at })) =
+            self.search(start);
         self.chunks.range(index..).flatten().skip(at).map(|(key, _)| *key)
     }
 
     /// Returns the greatest key below `key`.
     pub(crate) fn key_before(&self, key: K) -> Option<K> {
-        let (Ok((index, at)) | Err((index, at))) = self.search(key);
+        let (Ok(EntryPosition { index, at }) | Err(EntryPosition { index, at })) = self.search(key);
         let entry = match at.checked_sub(1) {
             Some(previous) => self.chunks[index].get(previous),
             None => self.chunks[index.checked_sub(1)?].back(),
@@ -73,22 +82,23 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
     }
 
     /// Returns the chunk and the position of `key`, or those at which it would be inserted.
-    fn search(&self, key: K) -> Result<(usize, usize), (usize, usize)> {
+    fn search(&self, key: K) -> Result<EntryPosition, EntryPosition> {
+        let start = EntryPosition { index: 0, at: 0 };
         // A queue appends to its maps, and mostly looks up and removes their first entries.
         let (Some((first, _)), Some((last, _))) = (self.first(), self.last()) else {
-            return Err((0, 0));
+            return Err(start);
         };
         if key <= *first {
-            return if key == *first { Ok((0, 0)) } else { Err((0, 0)) };
+            return if key == *first { Ok(start) } else { Err(start) };
         }
         if key > *last {
             let index = self.chunks.len() - 1;
-            return Err((index, self.chunks[index].len()));
+            return Err(EntryPosition { index, at: self.chunks[index].len() });
         }
         let is_before = |chunk: &Chunk<K, V>| chunk.back().is_some_and(|(last, _)| *last < key);
         let index = self.chunks.partition_point(is_before);
         let found = self.chunks[index].binary_search_by_key(&key, |(key, _)| *key);
-        found.map(|at| (index, at)).map_err(|at| (index, at))
+        found.map(|at| EntryPosition { index, at }).map_err(|at| EntryPosition { index, at })
     }
 
     pub(crate) fn contains(&self, key: K) -> bool {
@@ -96,19 +106,19 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
     }
 
     pub(crate) fn get(&self, key: K) -> Option<&V> {
-        let (index, at) = self.search(key).ok()?;
+        let EntryPosition { index, at } = self.search(key).ok()?;
         Some(&self.chunks[index][at].1)
     }
 
     pub(crate) fn get_mut(&mut self, key: K) -> Option<&mut V> {
-        let (index, at) = self.search(key).ok()?;
+        let EntryPosition { index, at } = self.search(key).ok()?;
         Some(&mut self.chunks[index][at].1)
     }
 
     /// Inserts an entry, or replaces the value of an existing one.
     pub(crate) fn insert(&mut self, key: K, value: V) {
-        let (index, at) = match self.search(key) {
-            Ok((index, at)) => return self.chunks[index][at].1 = value,
+        let EntryPosition { index, at } = match self.search(key) {
+            Ok(EntryPosition { index, at }) => return self.chunks[index][at].1 = value,
             Err(position) => position,
         };
         self.len += 1;
@@ -126,7 +136,7 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
     }
 
     pub(crate) fn remove(&mut self, key: K) -> Option<V> {
-        let (index, at) = self.search(key).ok()?;
+        let EntryPosition { index, at } = self.search(key).ok()?;
         self.remove_at(index, at).map(|(_, value)| value)
     }
 
@@ -153,7 +163,8 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
 
     /// Joins two neighboring chunks if both are small.
     fn merge_with_next(&mut self, index: usize) {
-        if let (Some(chunk), Some(next)) = (self.chunks.get(index), self.chunks.get(index + 1))
+        if let Some(chunk) = self.chunks.get(index)
+            && let Some(next) = self.chunks.get(index + 1)
             && chunk.len() + next.len() <= MAX_CHUNK_LEN / 2
             && let Some(mut next) = self.chunks.remove(index + 1)
         {
@@ -224,7 +235,9 @@ mod tests {
     fn capacity_follows_the_length() {
         for stride in [1, 7_919] {
             let mut set = PackedMap::default();
-            (0..20_000).for_each(|n| set.add(n * stride % 20_000));
+            for n in 0..20_000 {
+                set.add(n * stride % 20_000);
+            }
             assert!(capacity(&set) <= 22_500, "room for {} keys", capacity(&set));
             for key in (0..20_000).filter(|key| key % 100 > 0) {
                 set.remove(key);

@@ -183,10 +183,13 @@ async fn create_znode(client: Client, path: String, data: Bytes, mut reply: Repl
         }
     };
     let runtime = Handle::current();
-    let result = created.map(|czxid| {
-        let client = client.clone();
-        let path = path.clone();
-        Registration { client, path, czxid, companion: None, removed: false, runtime }
+    let result = created.map(|czxid| Registration {
+        client: client.clone(),
+        path: path.clone(),
+        czxid,
+        companion: None,
+        removed: false,
+        runtime,
     });
     // If the receiver is gone, the `Registration` is dropped, either here or together with the
     // channel. Dropping the `Registration` deletes its znode.

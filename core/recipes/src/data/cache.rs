@@ -45,10 +45,15 @@ pub struct CachedNode {
 
 /// The czxid, mzxid and mtime of a znode, which identify its data. The time distinguishes the zxids
 /// of an ensemble that has started again without its data.
-type Version = (i64, i64, i64);
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct DataVersion {
+    czxid: i64,
+    mzxid: i64,
+    mtime: i64,
+}
 
-fn version(stat: &Stat) -> Version {
-    (stat.czxid, stat.mzxid, stat.mtime)
+fn version(stat: &Stat) -> DataVersion {
+    DataVersion { czxid: stat.czxid, mzxid: stat.mzxid, mtime: stat.mtime }
 }
 
 /// A change reported by a [`TreeCache`].
@@ -252,7 +257,7 @@ struct State {
     nodes: BTreeMap<String, CachedNode>,
     children: BTreeMap<String, BTreeSet<String>>,
     /// The version that was last reported for each znode.
-    reported: BTreeMap<String, Version>,
+    reported: BTreeMap<String, DataVersion>,
     /// Changes that may produce an event, oldest first. Each path appears at most once.
     pending: VecDeque<PendingEvent>,
     queued: BTreeSet<String>,
@@ -324,7 +329,9 @@ impl Shared {
             state.nodes.keys().filter(|path| !found.contains(*path)).cloned().collect();
         drop(state);
         missing.sort_unstable_by(|a, b| b.cmp(a));
-        missing.iter().for_each(|path| self.remove(path));
+        for path in &missing {
+            self.remove(path);
+        }
     }
 
     fn mark_initialized(&self) {
@@ -407,7 +414,9 @@ impl State {
             }
             self.reported.insert(path.clone(), version);
             return Some(match reported {
-                Some((czxid, ..)) if czxid == version.0 => CacheEvent::Changed { path, node },
+                Some(reported) if reported.czxid == version.czxid => {
+                    CacheEvent::Changed { path, node }
+                }
                 _ => CacheEvent::Added { path, node },
             });
         }

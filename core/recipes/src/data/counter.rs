@@ -42,7 +42,7 @@ pub struct Counter {
 }
 
 /// The outcome of one attempt to update the value.
-enum Attempt {
+enum UpdateOutcome {
     Applied,
     /// Another client modified the counter first.
     Conflict,
@@ -137,8 +137,8 @@ impl Counter {
                 continue;
             }
             match self.try_update(&mut writer, number, stat.version).await? {
-                Attempt::Applied => break Some(number),
-                Attempt::Conflict => conflicts += 1,
+                UpdateOutcome::Applied => break Some(number),
+                UpdateOutcome::Conflict => conflicts += 1,
             }
         };
         if let Some(hold) = hold {
@@ -152,14 +152,14 @@ impl Counter {
         writer: &mut ExactlyOnceWriter,
         number: i64,
         version: i32,
-    ) -> Result<Attempt, Error> {
+    ) -> Result<UpdateOutcome, Error> {
         let path = self.path.clone();
         let data = Some(Bytes::from(number.to_string()));
         let ops = [vec![MultiOp::SetData { path, data, version }]];
         match writer.commit(&ops).await {
-            Ok(()) => Ok(Attempt::Applied),
+            Ok(()) => Ok(UpdateOutcome::Applied),
             Err(error) if error.is(BadVersion) || is_marker_lost_before_write(&error) => {
-                Ok(Attempt::Conflict)
+                Ok(UpdateOutcome::Conflict)
             }
             Err(error) => Err(error),
         }

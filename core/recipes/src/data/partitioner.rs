@@ -38,7 +38,7 @@ use crate::base::session::{
 use crate::base::znode::{create_path, none_if_missing, parent};
 use crate::data::group::{Group, GroupEvent, Members, Membership};
 use crate::data::rendezvous::owner_of;
-use crate::lock::claim::{Attempt, EphemeralClaim};
+use crate::lock::claim::{Acquisition, EphemeralClaim};
 use crate::lock::hold::Hold;
 
 /// The maximum number of claims that are created or released concurrently.
@@ -287,10 +287,21 @@ impl Drop for Partitioner {
     }
 }
 
-/// An item and the result of claiming it. The result is `None` if the attempt was cancelled.
-type Claimed = (String, Option<Result<Hold, Error>>);
-/// An item, the fencing token of its lost claim, and the reason for the loss.
-type LostItem = (String, i64, String);
+/// The result of claiming an item.
+struct ItemClaim {
+    item: String,
+    /// `None` if the attempt was cancelled.
+    outcome: Option<Result<Hold, Error>>,
+}
+
+/// An item whose claim was lost.
+struct LostItem {
+    item: String,
+    /// The fencing token of the lost claim.
+    token: i64,
+    reason: String,
+}
+
 type Tasks<T> = FuturesUnordered<Pin<Box<dyn Future<Output = T> + Send>>>;
 
 struct PartitionLoop {
@@ -309,7 +320,7 @@ struct PartitionLoop {
     owned: Arc<OwnedItems>,
     /// The items that are being claimed. Dropping an item's sender cancels the attempt.
     pending_claims: BTreeMap<String, oneshot::Sender<()>>,
-    claiming: Tasks<Claimed>,
+    claiming: Tasks<ItemClaim>,
     losses: Tasks<LostItem>,
 }
 
@@ -356,18 +367,18 @@ impl PartitionLoop {
             tokio::select! {
                 biased;
                 reason = membership.lost() => return claim_lost(member_path, reason),
-                Some((item, token, reason)) = self.losses.next() => {
+                Some(LostItem { item, token, reason }) = self.losses.next() => {
                     self.handle_lost(&item, token, reason);
                     self.start_claim(item, member_path);
                 }
                 Some(item) = released.recv() => self.start_claim(item, member_path),
-                Some((item, claimed)) = self.claiming.next() => match claimed {
+                Some(ItemClaim { item, outcome }) = self.claiming.next() => match outcome {
                     Some(Ok(hold)) => self.handle_claimed(item, hold),
                     Some(Err(error)) => return error,
                     None => {}
                 },
                 event = self.members.next() => {
-                    if let (None, Some(error)) = (event, self.members.error()) {
+                    if event.is_none() && let Some(error) = self.members.error() {
                         return error;
                     }
                     while let Some(Some(_)) = self.members.next().now_or_never() {}
@@ -463,8 +474,8 @@ impl PartitionLoop {
             let claiming = claim(&client, &slots, &path, &member_path, &owner);
             tokio::select! {
                 biased;
-                _ = cancelled => (item, None),
-                claimed = claiming => (item, Some(claimed)),
+                _ = cancelled => ItemClaim { item, outcome: None },
+                claimed = claiming => ItemClaim { item, outcome: Some(claimed) },
             }
         }));
     }
@@ -476,7 +487,8 @@ impl PartitionLoop {
         let token = hold.token();
         let lost = hold.lost_owned();
         let lost_item = item.clone();
-        self.losses.push(Box::pin(async move { (lost_item, token, lost.await) }));
+        self.losses
+            .push(Box::pin(async move { LostItem { item: lost_item, token, reason: lost.await } }));
         let entry = OwnedItem { hold: Arc::new(hold), revoked: false };
         self.owned.entries().insert(item.clone(), entry);
         self.events.push(PartitionEvent::Gained { item, token });
@@ -536,11 +548,11 @@ async fn claim(
         let attempt = EphemeralClaim::try_acquire(client, path, member, owner).await;
         drop(slot);
         let next = match attempt {
-            Ok(Attempt::Acquired(claim)) => return Ok(Hold::from_claim(claim)),
-            Ok(Attempt::Missing) => {
+            Ok(Acquisition::Acquired(claim)) => return Ok(Hold::from_claim(claim)),
+            Ok(Acquisition::Missing) => {
                 return Err(claim_lost(member, "the member's znode was removed"));
             }
-            Ok(Attempt::Taken) => wait_for_release(client, path).await,
+            Ok(Acquisition::Taken) => wait_for_release(client, path).await,
             Err(error) if error.is(NoNode) => {
                 // Another client deleted the parent of the claims.
                 retry_on_disconnect(client, || create_path(client, parent(path))).await

@@ -95,7 +95,7 @@ pub struct PersistentNode {
     max_payload: usize,
     events: Arc<EventQueue<NodeEvent>>,
     current: watch::Receiver<Option<CurrentNode>>,
-    updates: mpsc::UnboundedSender<Update>,
+    updates: mpsc::UnboundedSender<DataUpdate>,
     stop: watch::Sender<bool>,
     task: Option<JoinHandle<Result<(), Error>>>,
 }
@@ -108,10 +108,14 @@ struct NodeId {
 }
 
 /// The current znode and the client of the session that created it.
-type CurrentNode = (NodeId, Client);
+#[derive(Debug)]
+struct CurrentNode {
+    node: NodeId,
+    client: Client,
+}
 
 /// A request to replace the data, with a channel for the result.
-struct Update {
+struct DataUpdate {
     data: Bytes,
     done: oneshot::Sender<Result<(), Error>>,
 }
@@ -178,7 +182,7 @@ impl PersistentNode {
         let mut current = self.current.clone();
         let kept = current.wait_for(Option::is_some).await;
         let path =
-            kept.ok().and_then(|current| current.as_ref().map(|(node, _)| node.path.clone()));
+            kept.ok().and_then(|current| current.as_ref().map(|current| current.node.path.clone()));
         path.ok_or_else(|| self.stopped_error())
     }
 
@@ -186,7 +190,7 @@ impl PersistentNode {
     /// znode, returns `None` as soon as the session may be about to expire.
     pub fn now(&self) -> Option<(String, i64)> {
         let current = self.current.borrow();
-        let (node, client) = current.as_ref()?;
+        let CurrentNode { node, client } = current.as_ref()?;
         let is_live = self.mode == NodeMode::Persistent || is_alive(client);
         is_live.then(|| (node.path.clone(), node.czxid))
     }
@@ -204,7 +208,7 @@ impl PersistentNode {
         let data = data.into();
         check_size_limit("the data", &data, self.max_payload)?;
         let (done, outcome) = oneshot::channel();
-        if self.updates.send(Update { data, done }).is_err() {
+        if self.updates.send(DataUpdate { data, done }).is_err() {
             return Err(self.stopped_error());
         }
         outcome.await.unwrap_or_else(|_| Err(self.stopped_error()))
@@ -248,9 +252,9 @@ struct NodeLoop {
     was_kept: bool,
     events: Arc<EventQueue<NodeEvent>>,
     current: watch::Sender<Option<CurrentNode>>,
-    inbox: mpsc::UnboundedReceiver<Update>,
+    inbox: mpsc::UnboundedReceiver<DataUpdate>,
     /// The update to write next, once the znode exists.
-    update: Option<Update>,
+    update: Option<DataUpdate>,
 }
 
 impl NodeLoop {
@@ -287,7 +291,10 @@ impl NodeLoop {
             let node = self.create_or_adopt().await?;
             self.was_kept = true;
             let kept = NodeEvent::Kept { path: node.path.clone(), token: node.czxid };
-            self.current.send_replace(Some((node.clone(), self.client.clone())));
+            self.current.send_replace(Some(CurrentNode {
+                node: node.clone(),
+                client: self.client.clone(),
+            }));
             self.events.push(kept);
             let client = self.client.clone();
             let mode = self.mode;
@@ -435,7 +442,7 @@ impl NodeLoop {
                 Err(error) if classify(&error) == ErrorClass::Rejected => Err(error),
                 Err(error) => return Err(error),
             };
-            let Some(Update { data, done }) = self.update.take() else { continue };
+            let Some(DataUpdate { data, done }) = self.update.take() else { continue };
             if outcome.is_ok() {
                 self.data = data;
             }

@@ -51,7 +51,7 @@ pub(crate) struct EphemeralClaim {
 }
 
 /// The outcome of an attempt to acquire a claim.
-pub(crate) enum Attempt {
+pub(crate) enum Acquisition {
     Acquired(EphemeralClaim),
     /// Another client holds the claim.
     Taken,
@@ -67,7 +67,7 @@ impl EphemeralClaim {
         path: &str,
         required: &str,
         owner: &str,
-    ) -> Result<Attempt, Error> {
+    ) -> Result<Acquisition, Error> {
         let attempt = unique_id(client);
         let mut claim = EphemeralClaim {
             client: client.clone(),
@@ -96,24 +96,21 @@ impl EphemeralClaim {
         match (error.kind(), error.op_index()) {
             (Protocol(NodeExists), Some(1)) => {
                 claim.mark_deleted();
-                Ok(Attempt::Taken)
+                Ok(Acquisition::Taken)
             }
-            (Protocol(NoNode | NoAuth), Some(0)) => Ok(Attempt::Missing),
+            (Protocol(NoNode | NoAuth), Some(0)) => Ok(Acquisition::Missing),
             _ => Err(error),
         }
     }
 
     fn ops(&self, required: &str) -> Vec<MultiOp> {
-        let path = self.path.clone();
-        let data = self.data.clone();
-        let version = self.version;
         let required = MultiOp::Check { path: required.to_owned(), version: -1 };
         let create = create_at_version_ops(
-            path,
+            self.path.clone(),
             CreateMode::Ephemeral,
             Acl::client_default(),
-            data,
-            version,
+            self.data.clone(),
+            self.version,
         );
         let fence = MultiOp::create(&self.fence, "", CreateMode::Ephemeral, &Acl::client_default());
         std::iter::once(required).chain(create).chain([fence]).collect()
@@ -130,7 +127,7 @@ impl EphemeralClaim {
 
     /// Verifies that the znode belongs to this session. The claim does not count as held until this
     /// check passes.
-    async fn adopt(mut self, stat: Option<Stat>) -> Result<Attempt, Error> {
+    async fn adopt(mut self, stat: Option<Stat>) -> Result<Acquisition, Error> {
         let client = self.client.clone();
         let is_own = |stat: &Stat| is_own_session(&client, stat.ephemeral_owner);
         let stat = match stat.filter(is_own) {
@@ -141,7 +138,7 @@ impl EphemeralClaim {
             return Err(claim_lost(&self.path, "the claim's znode was removed"));
         };
         self.czxid = Some(stat.czxid);
-        Ok(Attempt::Acquired(self))
+        Ok(Acquisition::Acquired(self))
     }
 
     /// Returns the fencing token, which is the czxid of the znode.

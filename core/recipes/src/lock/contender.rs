@@ -343,8 +343,9 @@ impl Contender {
     /// the watch of the next contender in the queue.
     pub(crate) async fn announce_lease(&self, data: Bytes) -> Result<(), Error> {
         let path = self.znode().0.to_owned();
-        let marked = retry_on_disconnect(&self.client, || self.client.set(&path, data.clone(), -1));
-        match marked.await {
+        let written =
+            retry_on_disconnect(&self.client, || self.client.set(&path, data.clone(), -1));
+        match written.await {
             Err(error) if error.is(NoNode) => {
                 Err(claim_lost(&path, "the contender's znode was removed"))
             }

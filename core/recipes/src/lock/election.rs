@@ -178,7 +178,9 @@ impl LeaderElection {
                 let watched =
                     retry_on_disconnect(&client, || client.get_watch(&leader.candidate)).await;
                 match none_if_missing(watched)? {
-                    Some((_, _, mut watch)) => drop(watch.next().await),
+                    Some((_, _, mut watch)) => {
+                        watch.next().await;
+                    }
                     None => continue,
                 }
                 wait_for_connection(&client).await?;

@@ -79,8 +79,6 @@ impl HoldStatus {
 
 impl Hold {
     fn new(kind: Kind, client: Client, path: String, token: i64, guard: Guard) -> Hold {
-        let is_dismissed = watch::Sender::new(false);
-        let finishing_since = OnceLock::new();
         Hold {
             kind,
             client,
@@ -88,8 +86,8 @@ impl Hold {
             token,
             guard: Arc::new(guard),
             failure: Arc::default(),
-            is_dismissed,
-            finishing_since,
+            is_dismissed: watch::Sender::new(false),
+            finishing_since: OnceLock::new(),
         }
     }
 
@@ -163,7 +161,7 @@ impl Hold {
         tokio::select! {
             biased;
             reason = self.guard.lost() => reason,
-            _ = is_dismissed.wait_for(|it| *it) => DISMISSED.to_owned(),
+            _ = is_dismissed.wait_for(|is_dismissed| *is_dismissed) => DISMISSED.to_owned(),
         }
     }
 
@@ -203,7 +201,7 @@ impl Hold {
                 Some(index)
                     if index < offset && matches!(error.kind(), Protocol(NoNode | BadVersion)) =>
                 {
-                    self.guard.mark_lost(format!("{} was removed", self.path));
+                    self.guard.report_loss(format!("{} was removed", self.path));
                     claim_lost(&self.path, "the holder's znode was removed or replaced")
                 }
                 Some(index) => error.with_op_index(index.checked_sub(offset)),

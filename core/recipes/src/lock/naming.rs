@@ -33,9 +33,14 @@ pub(crate) struct Naming {
 }
 
 const fn exclusive_only(prefix: &'static str, exclusive: &'static str) -> Naming {
-    let other_exclusive = None;
-    let shared = None;
-    Naming { prefix, exclusive, other_exclusive, shared, is_hyphenated: false, priority: None }
+    Naming {
+        prefix,
+        exclusive,
+        other_exclusive: None,
+        shared: None,
+        is_hyphenated: false,
+        priority: None,
+    }
 }
 
 const fn curator(exclusive: &'static str) -> Naming {
@@ -49,9 +54,7 @@ const fn curator(exclusive: &'static str) -> Naming {
 /// exclude each other. Note that Curator's own locks do not, because each kind ignores the other
 /// kind's tag.
 const fn curator_lock(exclusive: &'static str, other: &'static str) -> Naming {
-    let other_exclusive = Some(other);
-    let shared = Some("-__READ__");
-    Naming { other_exclusive, shared, ..curator(exclusive) }
+    Naming { other_exclusive: Some(other), shared: Some("-__READ__"), ..curator(exclusive) }
 }
 
 pub(crate) const ELECTION: Naming = exclusive_only("c-", "-");
@@ -113,8 +116,11 @@ impl Naming {
     /// Returns `true` if all contenders among `names` have the exclusive tag that this scheme
     /// writes.
     pub(crate) fn has_written_all(&self, names: &[String]) -> bool {
-        let has_tag = |it: &Ranked<'_>| {
-            it.name.strip_suffix(it.sequence).is_some_and(|rest| rest.ends_with(self.exclusive))
+        let has_tag = |entry: &Ranked<'_>| {
+            entry
+                .name
+                .strip_suffix(entry.sequence)
+                .is_some_and(|rest| rest.ends_with(self.exclusive))
         };
         self.ranked(names).iter().all(has_tag)
     }

@@ -110,7 +110,8 @@ impl Terms {
     pub async fn next(&mut self) -> Result<Leadership, Error> {
         let mut states = self.caller.states();
         let policy = self.on_expired_client;
-        let expired = async { states.wait_for(|it| *it == SessionState::Expired).await.is_ok() };
+        let expired =
+            async { states.wait_for(|state| *state == SessionState::Expired).await.is_ok() };
         let path = self.election.queue.path.clone();
         let term = tokio::select! {
             biased;

@@ -98,9 +98,15 @@ impl Items {
             &handles,
             target_parents,
         )));
-        let listing = Arc::default();
-        let transits = Transits::default();
-        Items { client, parent, handles, claims, writer, listing, transits }
+        Items {
+            client,
+            parent,
+            handles,
+            claims,
+            writer,
+            listing: Arc::default(),
+            transits: Transits::default(),
+        }
     }
 
     /// Returns a copy that is bound to the client's current session.
@@ -145,10 +151,13 @@ impl Items {
             )));
         }
         check_payload(&self.client, "an item", &item.data)?;
-        let path = item.path.clone();
-        let data = Some(item.data.clone());
-        let acl = Acl::client_default();
-        let create = MultiOp::Create { path, data, mode: CreateMode::Persistent, acl, ttl_ms: 0 };
+        let create = MultiOp::Create {
+            path: item.path.clone(),
+            data: Some(item.data.clone()),
+            mode: CreateMode::Persistent,
+            acl: Acl::client_default(),
+            ttl_ms: 0,
+        };
         let outcome = self.commit_all(&[vec![create]]).await;
         self.invalidate_listing();
         outcome
@@ -165,7 +174,8 @@ impl Items {
     pub(crate) async fn commit_if_held(
         &self,
         claim: &Hold,
-        (item, czxid): (&str, i64),
+        item: &str,
+        czxid: i64,
         ops: Vec<MultiOp>,
     ) -> Result<(), Error> {
         // Item names are reused if the parent is deleted and created again. The read is sent at

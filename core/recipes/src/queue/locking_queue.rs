@@ -33,7 +33,7 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::session::claim_lost;
-use crate::lock::claim::{Attempt, EphemeralClaim};
+use crate::lock::claim::{Acquisition, EphemeralClaim};
 use crate::lock::hold::Hold;
 use crate::queue::items::{DEFAULT_PRIORITY, Items, QueueItem};
 use crate::queue::standby;
@@ -138,8 +138,8 @@ async fn try_consume(items: &Items) -> Result<Option<Consumption>, Error> {
         let attempt =
             EphemeralClaim::try_acquire(&items.client, &path, &items.path(&name), "").await;
         let claim = match attempt {
-            Ok(Attempt::Acquired(claim)) => claim,
-            Ok(Attempt::Taken | Attempt::Missing) => {
+            Ok(Acquisition::Acquired(claim)) => claim,
+            Ok(Acquisition::Taken | Acquisition::Missing) => {
                 tried.insert(name);
                 continue;
             }
@@ -209,7 +209,7 @@ impl Consumption {
         own_ops.push(delete_item);
         let offset = own_ops.len();
         own_ops.extend(ops);
-        match self.items.commit_if_held(&self.hold, (&self.item.path, self.czxid), own_ops).await {
+        match self.items.commit_if_held(&self.hold, &self.item.path, self.czxid, own_ops).await {
             Ok(()) => {
                 self.hold.mark_deleted();
                 Ok(())

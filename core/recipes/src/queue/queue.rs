@@ -246,7 +246,8 @@ fn put_back(
     items: &Items,
     item: QueueItem,
 ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
-    let (items, in_transit) = (items.clone(), items.transits.begin());
+    let in_transit = items.transits.begin();
+    let items = items.clone();
     async move {
         let _in_transit = in_transit;
         items.put_back(&item).await

@@ -156,9 +156,11 @@ async fn campaign_during_an_outage_leaves_no_candidate_in_a_renewed_session() {
     let fixture = Fixture::start();
     let path = fixture.root("outage");
     let relay = fixture.proxy();
-    let session_timeout = SESSION_TIMEOUT;
-    let renew_session = true;
-    let options = Options { session_timeout, renew_session, ..Options::new(relay.address()) };
+    let options = Options {
+        session_timeout: SESSION_TIMEOUT,
+        renew_session: true,
+        ..Options::new(relay.address())
+    };
     let client = Client::connect(options).await.unwrap();
     let election = LeaderElection::new(client.clone(), &path);
     let mut terms = election.terms("");

@@ -152,7 +152,8 @@ impl SubmitOnce {
             let payload = String::from_utf8_lossy(&payload);
             let take = |receipts: &mut CallReceipts, language| {
                 let none = if language == Language::Node { "{}" } else { "" };
-                let inputs = canonical(calls.inputs.get(index).map_or(none, |it| it), language);
+                let inputs =
+                    canonical(calls.inputs.get(index).map_or(none, |inputs| inputs), language);
                 let name = &template.0.name;
                 let payload = canonical(&payload, language);
                 receipts.take(name, key.unwrap_or(""), payload.as_bytes(), &inputs, &options.after)
@@ -200,5 +201,6 @@ fn with_inputs(options: TaskOptions, object: &str) -> Result<TaskOptions, Error>
 }
 
 fn parse<'a, T: Deserialize<'a>>(subject: &str, json: &'a str) -> Result<T, Error> {
-    serde_json::from_str(json).map_err(|it| invalid_argument(format!("invalid {subject}: {it}")))
+    serde_json::from_str(json)
+        .map_err(|error| invalid_argument(format!("invalid {subject}: {error}")))
 }

@@ -47,8 +47,8 @@ fn value<'a>(tokens: &mut impl Iterator<Item = &'a str>, language: Language) -> 
 /// Returns a value that sorts the keys of an object.
 fn rank(key: &[u16], language: Language) -> (u32, Vec<u32>) {
     if language == Language::Python {
-        let code_point = |it: Result<char, std::char::DecodeUtf16Error>| {
-            it.map_or_else(|lone| lone.unpaired_surrogate().into(), u32::from)
+        let code_point = |decoded: Result<char, std::char::DecodeUtf16Error>| {
+            decoded.map_or_else(|lone| lone.unpaired_surrogate().into(), u32::from)
         };
         return (0, char::decode_utf16(key.iter().copied()).map(code_point).collect());
     }
@@ -70,7 +70,10 @@ fn unquote(string: &str) -> Vec<u16> {
                 units.extend(u16::from_str_radix(&digits, 16));
                 continue;
             }
-            c = ESCAPES.iter().find(|it| it.1 == letter).map_or(letter, |it| it.0);
+            c = ESCAPES
+                .iter()
+                .find(|(_, escape)| *escape == letter)
+                .map_or(letter, |(plain, _)| *plain);
         }
         units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
     }
@@ -81,12 +84,14 @@ fn quote(units: &[u16], language: Language) -> String {
     let mut text = String::from('"');
     for decoded in char::decode_utf16(units.iter().copied()) {
         match decoded {
-            Ok(c) if let Some((_, letter)) = ESCAPES.iter().find(|it| it.0 == c) => {
+            Ok(c) if let Some((_, letter)) = ESCAPES.iter().find(|(plain, _)| *plain == c) => {
                 text.extend(['\\', *letter]);
             }
             Ok(c) if c >= ' ' && (c <= '~' || language == Language::Node) => text.push(c),
             Ok(c) => {
-                c.encode_utf16(&mut [0; 2]).iter().for_each(|it| _ = write!(text, "\\u{it:04x}"));
+                for unit in c.encode_utf16(&mut [0; 2]) {
+                    _ = write!(text, "\\u{unit:04x}");
+                }
             }
             Err(lone) => _ = write!(text, "\\u{:04x}", lone.unpaired_surrogate()),
         }

@@ -35,7 +35,9 @@ impl Given {
 
     pub(super) fn without<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Given {
         let mut rest = self.clone();
-        names.into_iter().for_each(|name| drop(rest.0.remove(name)));
+        for name in names {
+            rest.0.remove(name);
+        }
         rest
     }
 
@@ -76,7 +78,7 @@ impl Given {
         if early.0.is_empty() {
             return Ok(());
         }
-        let checked = early.convert(dialect).and_then(|it| it.validate_definition(false));
+        let checked = early.convert(dialect).and_then(|options| options.validate_definition(false));
         checked.map_err(|error| match error.message().split_once(' ') {
             Some((name, rest)) if early.mentions(name) => {
                 invalid_argument(format!("{} {rest}", dialect.option(name)))

@@ -31,7 +31,7 @@ impl Retention {
         let given = Given::parse(options)?;
         let invalid =
             |name, problem| invalid_argument(format!("{} {problem}", dialect.option(name)));
-        let period = |name, jobs| match given.get(name).map(|it| (it, it.as_u64())) {
+        let period = |name, jobs| match given.get(name).map(|value| (value, value.as_u64())) {
             None => Ok(None),
             Some((Value::Null, _)) => Ok(Some(0)),
             Some((_, Some(0))) if !dialect.zero_keeps_forever => {

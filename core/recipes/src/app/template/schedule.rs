@@ -44,7 +44,7 @@ impl Templates {
     /// Returns `INVALID_ARGUMENT` if an option of a task is invalid.
     pub fn schedules(&self) -> Result<String, Error> {
         let declared: Vec<_> = self.0.state().schedules.values().cloned().collect();
-        let definitions = declared.iter().map(|it| it.definition(true));
+        let definitions = declared.iter().map(|schedule| schedule.definition(true));
         Ok(definitions.collect::<Result<Value, _>>()?.to_string())
     }
 
@@ -75,7 +75,8 @@ impl Template {
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if a schedule is invalid, or its name is taken.
     pub fn declare(&self, schedules: &str) -> Result<(), Error> {
-        let (app, given): (_, Vec<GivenSchedule>) = (self.app()?, parse(schedules)?);
+        let app = self.app()?;
+        let given: Vec<GivenSchedule> = parse(schedules)?;
         let mut declared = app.state().schedules.clone();
         for schedule in given {
             let name = schedule.name.clone();
@@ -94,8 +95,8 @@ impl Template {
     /// Returns `INVALID_ARGUMENT` if the schedule is invalid, or cannot honour an option that the
     /// caller has set for it.
     pub fn added_schedule(&self, schedule: &str) -> Result<String, Error> {
-        let (schedule, Definition { given, dialect, .. }): (GivenSchedule, _) =
-            (parse(schedule)?, &*self.0);
+        let schedule: GivenSchedule = parse(schedule)?;
+        let Definition { given, dialect, .. } = &*self.0;
         // The options of the definition also serve its other jobs, so they are only left out.
         let defined = self.app()?.task_named(&self.0.name);
         let is_own = |option: &&str| {
@@ -156,5 +157,6 @@ impl Declaration {
 }
 
 fn parse<'a, T: Deserialize<'a>>(json: &'a str) -> Result<T, Error> {
-    serde_json::from_str(json).map_err(|it| invalid_argument(format!("invalid schedule: {it}")))
+    serde_json::from_str(json)
+        .map_err(|error| invalid_argument(format!("invalid schedule: {error}")))
 }

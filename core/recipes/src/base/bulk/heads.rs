@@ -53,11 +53,14 @@ impl HeadReader {
             let Some(mut page) = page else { break };
             let covered;
             (covered, unread) =
-                unread.split_at(unread.partition_point(|it| page.covers(names[*it])));
+                unread.split_at(unread.partition_point(|index| page.covers(names[*index])));
             for &index in covered {
                 let found = page.children.remove(names[index]).ok_or(NoNode);
                 let found = found.and_then(|child| child.ok_or(NoAuth));
-                reads.push((index, found.map_err(|it| Error::protocol(it).with_path(path(index)))));
+                reads.push((
+                    index,
+                    found.map_err(|code| Error::protocol(code).with_path(path(index))),
+                ));
             }
         }
         let read = async |index: usize| {

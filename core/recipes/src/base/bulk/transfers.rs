@@ -205,7 +205,7 @@ async fn run(mut transfers: mpsc::UnboundedReceiver<Transfer>) {
 }
 
 /// The transfers of one kind that wait for room, oldest first. A lane is never empty.
-enum Lane {
+enum TransferLane {
     /// The reads of the children of one znode.
     Reads(VecDeque<Read>),
     /// Either the writes that must be sent in order, or the others.
@@ -228,7 +228,7 @@ struct Pacer {
     max_len: usize,
     unmeasured: VecDeque<Read>,
     /// The lanes, in the order of their turns.
-    lanes: VecDeque<Lane>,
+    lanes: VecDeque<TransferLane>,
     flights: FuturesUnordered<BoxFuture<'static, Arrival>>,
     len_in_flight: usize,
     bytes_in_flight: usize,
@@ -262,23 +262,23 @@ impl Pacer {
             Transfer::Read(read @ Read { bytes: None, .. }) => self.unmeasured.push_back(read),
             Transfer::Read(read) => {
                 for lane in lanes {
-                    if let Lane::Reads(reads) = lane
+                    if let TransferLane::Reads(reads) = lane
                         && parent(&reads[0].path) == parent(&read.path)
                     {
                         return reads.push_back(read);
                     }
                 }
-                self.lanes.push_back(Lane::Reads([read].into()));
+                self.lanes.push_back(TransferLane::Reads([read].into()));
             }
             Transfer::Write(write) => {
                 for lane in lanes {
-                    if let Lane::Writes(writes) = lane
+                    if let TransferLane::Writes(writes) = lane
                         && writes[0].place.is_some() == write.place.is_some()
                     {
                         return writes.push_back(write);
                     }
                 }
-                self.lanes.push_back(Lane::Writes([write].into()));
+                self.lanes.push_back(TransferLane::Writes([write].into()));
             }
         }
     }
@@ -289,7 +289,9 @@ impl Pacer {
         }
         self.len_in_flight -= len;
         self.bytes_in_flight -= bytes;
-        measured.into_iter().for_each(|read| self.add(Transfer::Read(read)));
+        for read in measured {
+            self.add(Transfer::Read(read));
+        }
     }
 
     /// Sends the requests for which there is room.
@@ -304,16 +306,20 @@ impl Pacer {
             && let Some(mut lane) = self.lanes.pop_front()
         {
             let has_more = match &mut lane {
-                Lane::Reads(reads) => {
+                TransferLane::Reads(reads) => {
                     self.send_reads(reads);
                     !reads.is_empty()
                 }
-                Lane::Writes(writes) => {
-                    writes.pop_front().into_iter().for_each(|write| self.send_write(write));
+                TransferLane::Writes(writes) => {
+                    if let Some(write) = writes.pop_front() {
+                        self.send_write(write);
+                    }
                     !writes.is_empty()
                 }
             };
-            self.lanes.extend(has_more.then_some(lane));
+            if has_more {
+                self.lanes.push_back(lane);
+            }
         }
         while let len @ 1.. = self.batch_len().min(self.unmeasured.len()) {
             let reads = self.unmeasured.drain(..len).collect();

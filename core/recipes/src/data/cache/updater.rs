@@ -41,7 +41,7 @@ enum Loaded {
 }
 
 /// A request that has been sent. Its result is `None` if the znode does not exist.
-type Read = BoxFuture<'static, Result<Option<Loaded>, Error>>;
+type NodeRead = BoxFuture<'static, Result<Option<Loaded>, Error>>;
 
 impl ReplySize for Loaded {
     fn bytes(&self) -> usize {
@@ -272,17 +272,17 @@ impl Updater {
         Ok(())
     }
 
-    fn read_node(&self, path: &str) -> Read {
+    fn read_node(&self, path: &str) -> NodeRead {
         let node = |(data, stat)| Loaded::Node(CachedNode { data, stat });
         self.client.get(path).map(move |read| none_if_missing(read.map(node))).boxed()
     }
 
-    fn read_children(&self, path: &str) -> Read {
+    fn read_children(&self, path: &str) -> NodeRead {
         let outline = |(names, stat)| Loaded::Outline(names, stat);
         self.client.get_children(path).map(move |read| none_if_missing(read.map(outline))).boxed()
     }
 
-    fn read_stat(&self, path: &str) -> Read {
+    fn read_stat(&self, path: &str) -> NodeRead {
         let outline = |stat| Loaded::Outline(Vec::new(), stat);
         self.client.exists(path).map(move |read| Ok(read?.map(outline))).boxed()
     }

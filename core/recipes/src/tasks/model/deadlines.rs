@@ -233,7 +233,7 @@ impl Deadlines {
         tracked.reported = reported;
         let worker = tracked.worker.clone();
         let limits = tracked.limits;
-        let is_same = |it: &&Tracked| it.worker == worker && it.limits.turn == limits.turn;
+        let is_same = |other: &&Tracked| other.worker == worker && other.limits.turn == limits.turn;
         let Some(earlier) = earlier.tracked.get(task).filter(is_same) else { return };
         match (earlier.stage, tracked.stage) {
             (Stage::Running { close, beat, .. }, _) => {
@@ -399,7 +399,9 @@ impl Deadlines {
                 started.push((task.clone(), *limits, *age));
             } else {
                 *age = Duration::ZERO;
-                overdue.extend(std::mem::take(&mut offer.is_overdue).then(|| task.clone()));
+                if std::mem::take(&mut offer.is_overdue) {
+                    overdue.push(task.clone());
+                }
             }
         }
         for (task, limits, age) in &started {

@@ -211,9 +211,12 @@ mod tests {
         let task = CompactId::parse("t-1").expect("valid task ID");
         let before = Moment::from(start + due.expect("a delay").wait);
         delays.insert(task, before, due, start.into());
-        let requested = start + after;
-        let received = start + after;
-        let reading = ClockReading { requested, received, server_ms, interval: SECOND };
+        let reading = ClockReading {
+            requested: start + after,
+            received: start + after,
+            server_ms,
+            interval: SECOND,
+        };
         delays.follow_clock(&reading, |_| Some(before));
         let timer = delays.next_timer().expect("a timer");
         assert_eq!(delays.pop_due(timer), Some(task));

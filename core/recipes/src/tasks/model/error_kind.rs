@@ -18,7 +18,7 @@ impl FoundTask {
         let cause = self.head.history.last.as_ref().filter(|_| is_current)?.cause;
         Some(
             Some(self.head.history.error_type())
-                .filter(|it| !it.is_empty())
+                .filter(|word| !word.is_empty())
                 .unwrap_or(cause.as_str()),
         )
     }
@@ -76,7 +76,7 @@ fn is_code(previous: &str, word: &str) -> bool {
     let word = word.trim_matches(is_punctuation);
     let previous = previous.to_ascii_lowercase();
     let has_prefix =
-        !is_value(&previous) && CODE_PREFIXES.iter().any(|it| previous.starts_with(it));
+        !is_value(&previous) && CODE_PREFIXES.iter().any(|prefix| previous.starts_with(prefix));
     word.len() <= 3 && (has_prefix || CODE_WORDS.contains(&&*previous))
 }
 

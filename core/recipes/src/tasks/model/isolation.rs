@@ -68,7 +68,7 @@ impl TaskHead {
             return self.is_last_attempt();
         }
         let follows_crash =
-            self.history.last.as_ref().is_some_and(|it| it.cause == Cause::Vanished);
+            self.history.last.as_ref().is_some_and(|last| last.cause == Cause::Vanished);
         follows_crash && self.attempt >= DEFAULT_MAX_ATTEMPTS
     }
 }
@@ -156,9 +156,8 @@ mod tests {
         let mut head = TaskHead { attempt, ..TaskHead::default() };
         head.options.max = Some(UNLIMITED_ATTEMPTS);
         head.scheduling.apart = MIN_APART_MS;
-        let reason = String::new();
-        let trace = String::new();
-        head.history.last = Some(LastFailure { cause, reason, trace });
+        head.history.last =
+            Some(LastFailure { cause, reason: String::new(), trace: String::new() });
         head
     }
 

@@ -263,7 +263,11 @@ impl TaskOptions {
 
     /// Converts the key to the one under which a job of the App's task `name` is stored.
     pub(crate) fn with_job_key(mut self, name: &str) -> TaskOptions {
-        self.key.iter_mut().filter(|key| !key.is_empty()).for_each(|it| *it = job_key(name, it));
+        if let Some(key) = &mut self.key
+            && !key.is_empty()
+        {
+            *key = job_key(name, key);
+        }
         self
     }
 
@@ -296,7 +300,10 @@ impl TaskOptions {
     /// [`crate::TaskQueue::retry`] revives both. [`TaskOptions::schedule_to_start`] counts from
     /// the last of them.
     pub fn after(self, tasks: impl IntoIterator<Item = impl AsRef<str>>) -> TaskOptions {
-        TaskOptions { after: tasks.into_iter().map(|it| it.as_ref().to_owned()).collect(), ..self }
+        TaskOptions {
+            after: tasks.into_iter().map(|task| task.as_ref().to_owned()).collect(),
+            ..self
+        }
     }
 
     /// Holds the task back like [`TaskOptions::after`], and passes the other tasks' results to it.
@@ -544,9 +551,12 @@ impl TaskOptions {
         let placeholders = find_placeholders(payload, &all).map_err(invalid_argument)?;
         let after = self.after_ids()?;
         let (inputs, outcomes) = all.split_at(self.inputs.len());
-        let required: BTreeSet<_> = inputs.iter().map(|it| it.1).chain(after.clone()).collect();
+        let required: BTreeSet<_> =
+            inputs.iter().map(|(_, task)| *task).chain(after.clone()).collect();
         let links = Links::new(placeholders, after, &self.on_failure)
-            .with_outcomes(outcomes.iter().map(|it| it.1).filter(|it| !required.contains(it)))
+            .with_outcomes(
+                outcomes.iter().map(|(_, task)| *task).filter(|task| !required.contains(task)),
+            )
             .with_failure_options(self.stored_failure_options()?)
             .with_submit_once(self.submit_once);
         let count = count_inputs(&links)?;

@@ -73,7 +73,9 @@ pub(crate) fn acceptable<'a, T>(
         _ => Objection::None,
     };
     let mut pool = Vec::with_capacity(workers.size_hint().1.unwrap_or(0));
-    workers.for_each(|(id, health, it)| pool.push((objection(id, health), it)));
+    for (id, health, worker) in workers {
+        pool.push((objection(id, health), worker));
+    }
     let tolerated = if is_patient { Objection::Probe } else { Objection::FailedLast };
     let limit = weakest(&pool).max(tolerated);
     pool.retain(|(objection, _)| *objection <= limit);
@@ -201,7 +203,8 @@ mod tests {
     fn unfit_worker_is_accepted_only_if_all_are_unfit() {
         let unfit = |workers: &[&str]| {
             let mut head = failed_on(&["c"]);
-            head.history.declined_by = workers.iter().map(|it| ((*it).to_owned(), 1)).collect();
+            head.history.declined_by =
+                workers.iter().map(|worker| ((*worker).to_owned(), 1)).collect();
             head
         };
         assert_eq!(choices([Healthy, Healthy, Failing], &unfit(&["a", "b"]), false), ["c", "c"]);

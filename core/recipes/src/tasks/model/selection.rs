@@ -93,10 +93,11 @@ impl JobSelection {
     pub(crate) fn has_record(&self, job: &FoundTask) -> bool {
         let error_type = job.head.history.error_type();
         let (name, pattern) = &self.failure;
-        self.names.as_ref().is_none_or(|names| names.iter().any(|it| it == job.function()))
-            && (self.error_types.is_empty() || self.error_types.iter().any(|it| it == error_type))
+        self.names.as_ref().is_none_or(|names| names.iter().any(|name| name == job.function()))
+            && (self.error_types.is_empty()
+                || self.error_types.iter().any(|wanted| wanted == error_type))
             && name.as_deref().is_none_or(|name| Some(name) == job.error_name())
-            && pattern.as_ref().is_none_or(|it| *it == pattern_of(job.error_message()))
+            && pattern.as_ref().is_none_or(|pattern| *pattern == pattern_of(job.error_message()))
             && self.text.as_ref().is_none_or(|text| text.matches(job))
     }
 

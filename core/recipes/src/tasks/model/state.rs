@@ -102,7 +102,8 @@ impl Inputs {
     pub(crate) fn add(&mut self, task: CompactId, result: Option<&Stat>) {
         match result {
             Some(stat) => {
-                (self.done, self.latest_ms) = (self.done + 1, self.latest_ms.max(stat.ctime))
+                self.done += 1;
+                self.latest_ms = self.latest_ms.max(stat.ctime);
             }
             None => self.pending = Some(self.pending.map_or(task, |first| first.min(task))),
         }
@@ -161,12 +162,15 @@ pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
             let id = &task.id;
             let czxid = task.stat.czxid;
             let was_started = !head.counts_from_start()
-                || facts.holder.is_some_and(|it| it.starts.covers(id, czxid));
+                || facts.holder.is_some_and(|holder| holder.starts.covers(id, czxid));
             // A worker that returns under the same ID does not resume its earlier assignments.
-            match facts.holder.and_then(|it| it.registered).is_some_and(|since| since < czxid) {
-                true if was_started => Standing::Running,
-                true => Standing::Offered,
-                false => Standing::Orphaned { was_started },
+            let registered = facts.holder.and_then(|holder| holder.registered);
+            if registered.is_none_or(|since| since >= czxid) {
+                Standing::Orphaned { was_started }
+            } else if was_started {
+                Standing::Running
+            } else {
+                Standing::Offered
             }
         }
         TaskState::Done => Standing::Done,

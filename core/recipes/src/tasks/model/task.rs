@@ -82,8 +82,6 @@ impl FoundTask {
         let is_finished = matches!(place, TaskState::Done | TaskState::Dead);
         let head = TaskHead::without_deadlines();
         let payload = None;
-        let result = None;
-        let ended_ms = is_finished.then_some(stat.ctime);
         let mut found = FoundTask {
             id,
             place,
@@ -91,16 +89,15 @@ impl FoundTask {
             stat,
             head,
             payload,
-            result,
-            ended_ms,
+            result: None,
+            ended_ms: is_finished.then_some(stat.ctime),
             failed_input: None,
             sequel: None,
             former_inputs: Vec::new(),
         };
         if let Err(reason) = found.read_record(&data) {
-            let cause = Cause::Unreadable;
-            let trace = String::new();
-            found.head.history.last = Some(LastFailure { cause, reason, trace });
+            found.head.history.last =
+                Some(LastFailure { cause: Cause::Unreadable, reason, trace: String::new() });
             found.payload = Some((data.clone(), data.len()));
         }
         found.order_times();

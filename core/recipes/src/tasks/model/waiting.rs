@@ -235,7 +235,7 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: &Restrictio
         WaitReason::unserved("no master is running to assign the task")
     } else if !has_master && has_limit {
         WaitReason::unserved(NO_MASTER_FOR_LIMIT)
-    } else if has_limit && reached_limit.is_none() && all(|it| it.head.capacity == 0) {
+    } else if has_limit && reached_limit.is_none() && all(|worker| worker.head.capacity == 0) {
         WaitReason::unserved(NO_WORKER_FOR_LIMIT)
     } else if knows_all && lacks_links {
         WaitReason::unserved(NO_WORKER_FOR_LINKS)

@@ -73,14 +73,16 @@ impl Workflow {
     pub(crate) fn add(&mut self, task: &FoundTask, state: JobState) {
         let dependencies = task.dependencies();
         let all = dependencies.iter().copied().chain(task.former_dependencies());
-        self.unread.extend(all.filter(|it| self.seen.insert(*it)));
+        self.unread.extend(all.filter(|task| self.seen.insert(*task)));
         self.members.extend(CompactId::of(&task.id).map(|id| (id, Member { state, dependencies })));
     }
 
     /// Counts the tasks that exist. Returns `None` if the root does not.
     pub(crate) fn counts(&self) -> Option<WorkflowCounts> {
         let mut counts = BTreeMap::from(STATES.map(|(state, _)| (state, 0)));
-        self.members.values().for_each(|member| *counts.entry(member.state).or_default() += 1);
+        for member in self.members.values() {
+            *counts.entry(member.state).or_default() += 1;
+        }
         (!self.members.is_empty()).then_some(WorkflowCounts(counts))
     }
 

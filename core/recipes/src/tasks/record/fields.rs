@@ -63,7 +63,9 @@ impl<'de> Visitor<'de> for HeadVisitor {
                 "attempt" => attempt = Some(map.next_value()?),
                 "cancelled" => head.cancelled = map.next_value()?,
                 "id" => head.id = map.next_value()?,
-                _ => drop(head.unknown.insert(name.into_owned(), map.next_value()?)),
+                _ => {
+                    head.unknown.insert(name.into_owned(), map.next_value()?);
+                }
             }
         }
         head.attempt = attempt.ok_or_else(|| A::Error::missing_field("attempt"))?;

@@ -138,7 +138,8 @@ impl FunctionControl {
 
     /// Returns the limit of the function `name`, which has this control, as it is counted.
     pub(crate) fn counted_limit(&self, name: &str) -> Option<CountedLimit> {
-        let (first, others) = self.names.split_first().map_or((name, &[][..]), |it| (it.0, it.1));
+        let (first, others) =
+            self.names.split_first().map_or((name, &[][..]), |(first, others)| (first, others));
         (!self.limit.is_empty()).then(|| CountedLimit {
             limit: Arc::new(self.limit.for_function(first)),
             other_keys: others.iter().map(|name| function_ability(name)).collect(),
@@ -152,7 +153,8 @@ impl FunctionControl {
             Setting::Paused => self.is_paused = true,
             Setting::Limit => {
                 let record = data.and_then(|data| decode::<LimitRecord>(data).ok());
-                let record = record.map(|(it, _)| it).filter(|it| it.limit.check().is_ok());
+                let record =
+                    record.map(|(record, _)| record).filter(|record| record.limit.check().is_ok());
                 LimitRecord { limit: self.limit, names: self.names } = record.unwrap_or_default();
             }
         }

@@ -123,7 +123,7 @@ impl Links {
 
     /// Returns the worker whose handler has returned an output, or an empty string.
     pub(crate) fn forwarding_worker(&self) -> &str {
-        self.0.as_ref().and_then(|it| it.forward.as_ref()).map_or("", |(_, worker)| worker)
+        self.0.as_ref().and_then(|links| links.forward.as_ref()).map_or("", |(_, worker)| worker)
     }
 
     /// Returns the name of the task that is submitted with the dead letter, or an empty string.

@@ -53,7 +53,9 @@ impl Needs {
     /// Returns the needs of a task with these abilities. An unnamed task has an empty `function`.
     pub(crate) fn new(function: &str, abilities: &[String]) -> Needs {
         let mut entries = abilities.to_vec();
-        entries.extend((!function.is_empty()).then(|| function_ability(function)));
+        if !function.is_empty() {
+            entries.push(function_ability(function));
+        }
         entries.sort_unstable();
         entries.dedup();
         entries.into()
@@ -177,7 +179,8 @@ impl Serialize for StoredOptions {
 impl StoredOptions {
     /// Moves the limit and the links out of the `needs` that have just been decoded.
     pub(super) fn extract_from_needs(&mut self) {
-        let valid_limit = |entry: &str| KeyLimit::from_need(entry).filter(|it| it.check().is_ok());
+        let valid_limit =
+            |entry: &str| KeyLimit::from_need(entry).filter(|limit| limit.check().is_ok());
         self.limit = self.needs.take(valid_limit).map(Arc::new);
         self.links = self.needs.take(Links::from_need).unwrap_or_default();
     }

@@ -97,7 +97,10 @@ mod tests {
     fn positions(payload: &str, pointers: &[&str]) -> Result<Vec<usize>, String> {
         let task = CompactId::parse("t-1").expect("valid task ID");
         let inputs: Vec<_> = pointers.iter().map(|pointer| (*pointer, task)).collect();
-        Ok(find_placeholders(payload.as_bytes(), &inputs)?.into_iter().map(|it| it.0).collect())
+        Ok(find_placeholders(payload.as_bytes(), &inputs)?
+            .into_iter()
+            .map(|(offset, _)| offset)
+            .collect())
     }
 
     #[test]

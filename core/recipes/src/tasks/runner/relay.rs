@@ -6,7 +6,7 @@
 
 mod budget;
 pub(crate) mod database;
-mod mark;
+mod label;
 mod role;
 
 use std::convert::Infallible;
@@ -21,8 +21,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::budget::{Budget, DEFAULT_MAX_RECEIPTS, EXPIRY_INTERVAL};
 pub use self::database::Database;
-use self::database::Listed;
-use self::mark::Mark;
+use self::database::ListedRow;
+use self::label::Label;
 use self::role::{Role, campaign};
 use crate::base::retry::Backoff;
 use crate::tasks::handles::queue::TaskQueue;
@@ -64,7 +64,7 @@ pub struct Relay {
 
 /// The outcome of relaying the rows of one listing.
 #[derive(Default)]
-struct Progress {
+struct RelayProgress {
     /// Whether a row was deleted or has failed.
     has_moved: bool,
     /// Whether a row already had a receipt, which suggests another relay.
@@ -109,9 +109,13 @@ impl Skipped {
 impl Relay {
     /// Creates a relay. The name of the table only identifies the election and the log's lines.
     pub fn new(queue: TaskQueue, table: &str, database: Database) -> Relay {
-        let max_receipts = DEFAULT_MAX_RECEIPTS;
-        let budget = Budget::default();
-        Relay { queue, table: table.to_owned(), database, max_receipts, budget }
+        Relay {
+            queue,
+            table: table.to_owned(),
+            database,
+            max_receipts: DEFAULT_MAX_RECEIPTS,
+            budget: Budget::default(),
+        }
     }
 
     /// Sets the number of receipts above which the oldest are removed. 0 keeps the default.
@@ -138,7 +142,7 @@ impl Relay {
     pub fn run_once(self, ids: Vec<String>) -> BoxFuture<'static, ()> {
         let relayed = async move {
             let rows = self.database.list(Query::ListFirst(ids)).await?;
-            self.relay(&rows, &mut Mark::default()).await?.obstacle.map_or(Ok(()), Err)
+            self.relay(&rows, &mut Label::default()).await?.obstacle.map_or(Ok(()), Err)
         };
         let log = |error| tracing::debug!(error, "leaving committed outbox rows to the workers");
         relayed.map(move |relayed| relayed.unwrap_or_else(log)).boxed()
@@ -146,7 +150,7 @@ impl Relay {
 
     async fn poll(&self, mut is_leader: watch::Receiver<bool>) -> Infallible {
         let mut role = Role::default();
-        let mut mark = Mark::default();
+        let mut label = Label::default();
         let mut backoff = Backoff::new();
         let mut skipped = None::<Skipped>;
         let mut warned_at = None::<Instant>;
@@ -164,12 +168,16 @@ impl Relay {
                     continue;
                 }
                 Ok(rows) => {
-                    self.renew_mark(&mut mark).await;
-                    self.relay(&rows, &mut mark).await.map(|it| (it, rows.len() == PAGE as usize))
+                    self.renew_label(&mut label).await;
+                    self.relay(&rows, &mut label)
+                        .await
+                        .map(|progress| (progress, rows.len() == PAGE as usize))
                 }
                 Err(error) => Err(error),
             };
-            let failed = |error| (Progress { obstacle: Some(error), ..Progress::default() }, false);
+            let failed = |error| {
+                (RelayProgress { obstacle: Some(error), ..RelayProgress::default() }, false)
+            };
             let is_database_healthy = progress.is_ok();
             let (progress, has_more) = progress.unwrap_or_else(failed);
             role.record(progress.has_moved, progress.has_found);
@@ -215,27 +223,37 @@ impl Relay {
     }
 
     /// Lists the first rows for which the queue has room.
-    async fn list(&self, skipped: Skipped, limit: u32) -> Result<Vec<Listed>, String> {
+    async fn list(&self, skipped: Skipped, limit: u32) -> Result<Vec<ListedRow>, String> {
         let (client, layout) = self.queue.session();
         let waiting = count_waiting(&client, &layout).await.map_err(|error| error.to_string())?;
         if skipped == Skipped::default() {
             let first =
                 self.database.list(Query::List { waiting: 0, too_large: None, limit }).await?;
-            let has_room = |row: &Listed| row.max_waiting.is_some_and(|it| it == 0 || it > waiting);
+            let has_room = |row: &ListedRow| {
+                row.max_waiting.is_some_and(|limit| limit == 0 || limit > waiting)
+            };
             if first.iter().all(has_room) {
                 return Ok(first);
             }
         }
-        let waiting = waiting.max(skipped.max_waiting);
-        let too_large = skipped.size;
-        self.database.list(Query::List { waiting, too_large, limit }).await
+        self.database
+            .list(Query::List {
+                waiting: waiting.max(skipped.max_waiting),
+                too_large: skipped.size,
+                limit,
+            })
+            .await
     }
 
     /// Relays the listed rows in batches, up to the first batch in which a row must wait. Later
     /// rows could have the key of that row.
-    async fn relay(&self, mut listed: &[Listed], mark: &mut Mark) -> Result<Progress, String> {
+    async fn relay(
+        &self,
+        mut listed: &[ListedRow],
+        label: &mut Label,
+    ) -> Result<RelayProgress, String> {
         let queue = RelayedQueue(&self.queue);
-        let mut progress = Progress::default();
+        let mut progress = RelayProgress::default();
         if !listed.is_empty() {
             self.check_ownership().await?;
         }
@@ -253,12 +271,14 @@ impl Relay {
                 progress.has_found |= fate == RowFate::Found;
                 match fate {
                     RowFate::Submitted | RowFate::Found => stored.push(row.id),
-                    RowFate::Waits => _ = first_waiting.get_or_insert(row),
+                    RowFate::Waits => {
+                        first_waiting.get_or_insert(row);
+                    }
                     RowFate::Failed(error) => self.fail(row.id, error).await?,
                 }
             }
             let count = stored.len();
-            self.delete(stored, mark).await?;
+            self.delete(stored, label).await?;
             self.budget.on_batch(count);
             if let Some(row) = first_waiting {
                 progress.refused = Skipped::like(&row, error.as_ref());
@@ -279,10 +299,10 @@ impl Relay {
     }
 
     /// Deletes rows that have receipts, and releases those.
-    async fn delete(&self, ids: Vec<String>, mark: &mut Mark) -> Result<(), String> {
+    async fn delete(&self, ids: Vec<String>, label: &mut Label) -> Result<(), String> {
         let Some(first) = ids.first() else { return Ok(()) };
-        if take(&mut mark.needs_row) {
-            // This fails if another relay has marked the table.
+        if take(&mut label.needs_row) {
+            // This fails if another relay has labelled the table.
             drop(self.database.run(Query::MarkWithRow(first.clone())).await);
         }
         let rows: Vec<_> = ids.iter().flat_map(|id| RowId::parse(id)).collect();
@@ -292,9 +312,9 @@ impl Relay {
 }
 
 /// Returns how many of the listed rows form the next batch, which is at least one.
-fn batch_len(listed: &[Listed]) -> usize {
+fn batch_len(listed: &[ListedRow]) -> usize {
     let mut bytes = 0_u64;
-    let has_room = |row: &&Listed| {
+    let has_room = |row: &&ListedRow| {
         let before = bytes;
         bytes = bytes.saturating_add(row.size);
         before < MAX_BATCH_BYTES

@@ -52,9 +52,13 @@ pub struct AppWorkerBuilder<'a> {
 
 impl<'a> AppWorkerBuilder<'a> {
     pub(super) fn new(app: &'a AppHost) -> Self {
-        let id = String::new();
-        let capacity = DEFAULT_CAPACITY;
-        AppWorkerBuilder { app, id, capacity, only: None, stragglers: Stragglers::Abandoned }
+        AppWorkerBuilder {
+            app,
+            id: String::new(),
+            capacity: DEFAULT_CAPACITY,
+            only: None,
+            stragglers: Stragglers::Abandoned,
+        }
     }
 
     /// Sets the ID of the worker and its master. By default, or if it is empty, one is generated.

@@ -62,7 +62,8 @@ async fn items_are_rebalanced_when_members_join_and_leave() {
         _ = process_events(&second, |_| false) => {}
         () = async {
             loop {
-                let (ours, theirs) = (names(&first), names(&second));
+                let ours = names(&first);
+                let theirs = names(&second);
                 assert!(ours.is_disjoint(&theirs));
                 if !theirs.is_empty() && ours.len() + theirs.len() == ITEMS {
                     break;

@@ -14,7 +14,7 @@ use crate::fixture::{Fixture, connect, connect_with_short_session, wait_for_expi
 async fn data_of(client: &Client, path: &str) -> (WatchHandle, UnboundedReceiver<Option<Vec<u8>>>) {
     let (sender, states) = unbounded_channel();
     let watch =
-        watch_data(client, path, move |node| _ = sender.send(node.map(|it| it.data.to_vec())));
+        watch_data(client, path, move |node| _ = sender.send(node.map(|node| node.data.to_vec())));
     (watch.await.unwrap(), states)
 }
 

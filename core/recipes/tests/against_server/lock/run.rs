@@ -54,9 +54,11 @@ async fn write_in_an_outage_ends_with_the_term_and_the_renewed_client_leads_agai
     let fixture = Fixture::start();
     let relay = fixture.proxy();
     let path = fixture.root("run");
-    let session_timeout = Duration::from_secs(3);
-    let renew_session = true;
-    let options = Options { session_timeout, renew_session, ..Options::new(relay.address()) };
+    let options = Options {
+        session_timeout: Duration::from_secs(3),
+        renew_session: true,
+        ..Options::new(relay.address())
+    };
     let client = Client::connect(options).await.unwrap();
     let election = LeaderElection::new(client.clone(), &path);
     let mut session = Some(client.living());

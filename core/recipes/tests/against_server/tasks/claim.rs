@@ -227,8 +227,8 @@ async fn outage_uses_no_attempt_but_does_not_start_an_only_attempt_again() {
     assert!(!left.is_held());
     proxy.open();
 
-    let failed = [&released, &left].map(|it| it.task.clone());
-    let returned = [&undelivered, &repeatable].map(|it| it.task.clone());
+    let failed = [&released, &left].map(|assignment| assignment.task.clone());
+    let returned = [&undelivered, &repeatable].map(|assignment| assignment.task.clone());
     released.release().await.expect("release");
     left.leave().await.expect("leave");
     pinfold_recipes::internal::drop_undelivered(undelivered);

@@ -199,7 +199,8 @@ async fn concurrent_submissions_take_an_expired_key_over_once() {
     }
     for options in [TaskOptions::new().key("k").key_until(KeyUntil::Started), replacing()] {
         for _ in 0..5 {
-            let submits = queues.iter().map(|it| it.submit_with(Bytes::new(), options.clone()));
+            let submits =
+                queues.iter().map(|queue| queue.submit_with(Bytes::new(), options.clone()));
             let tasks = try_join_all(submits).await.expect("submit");
             assert!(tasks.iter().all(|task| *task == tasks[0]), "{tasks:?}");
             assert_eq!(queues[0].counts().await.expect("get the counts").waiting, 1);

@@ -50,7 +50,9 @@ async fn every_task_is_run_and_completed_once() {
     let mut completed = 0;
     while completed < 300 {
         match master.next().await.expect("receive an event") {
-            MasterEvent::Assigned { task, .. } => drop(assigned.insert(task)),
+            MasterEvent::Assigned { task, .. } => {
+                assigned.insert(task);
+            }
             MasterEvent::Completed { worker, .. } => {
                 assert!(worker.starts_with('w'), "{worker:?}");
                 completed += 1;
@@ -65,7 +67,9 @@ async fn every_task_is_run_and_completed_once() {
     assert_eq!((counts.workers, counts.master.as_deref()), (3, Some(&b"m1"[..])));
     master.stop().await.expect("stop");
     assert_eq!(queue.counts().await.expect("get the counts").master, None);
-    workers.iter().for_each(|worker| worker.abort());
+    for worker in &workers {
+        worker.abort();
+    }
 }
 
 /// The previous worker deletes the `assign/<id>` znode when it stops, so the master must recreate

@@ -94,7 +94,7 @@ impl Ids {
             object.retain(|name, _| !name.ends_with("_ms") && name != "worker");
             // The reason for a rejected result ends with a znode path, which names the worker.
             fields["reason"] =
-                json!(fields["reason"].as_str().and_then(|it| it.split(" [/").next()));
+                json!(fields["reason"].as_str().and_then(|reason| reason.split(" [/").next()));
             fields["payload"] = json!(view.payload.as_deref().map(String::from_utf8_lossy));
             (job, serde_json::from_str(&self.anonymize(&fields.to_string())).expect("JSON"))
         };
@@ -114,7 +114,9 @@ impl Ids {
         let keyed = submit.keys.iter().enumerate();
         let mut calls: Vec<_> =
             keyed.map(|(call, key)| (payload(call), options.clone().key(*key))).collect();
-        calls.extend(submit.keys.is_empty().then(|| (payload(0), options)));
+        if submit.keys.is_empty() {
+            calls.push((payload(0), options));
+        }
         JobBatch::new(calls, submit.keeps_first)
     }
 
@@ -196,7 +198,7 @@ impl Queues {
                 let field = |name: &str| self.jobs[&job][name].as_str().expect("a string");
                 let jobs = JobSelection::new(field("state").parse()).names([field("name")]);
                 let model = self.model.purge_jobs(agenda, &jobs);
-                self.ready.retain(|it| self.model.status(&self.model_ids.0[*it]).is_some());
+                self.ready.retain(|job| self.model.status(&self.model_ids.0[*job]).is_some());
                 (self.real.purge_jobs(jobs).await.map(|real| real == model), true)
             }
             Call::RetryFailed => {
@@ -226,10 +228,11 @@ impl Queues {
         let number = self.history.len();
         let agenda = &mut Agenda::default();
         let real = async { self.real_ids.batch(submit, number)?.find_or_submit(&self.real).await };
-        let real =
-            real.await.map(|jobs| jobs.iter().map(|it| (it.id.to_string(), it.existed)).collect());
+        let real = real
+            .await
+            .map(|jobs| jobs.iter().map(|job| (job.id.to_string(), job.existed)).collect());
         let model =
-            self.model_ids.batch(submit, number).and_then(|it| self.model.submit(agenda, it));
+            self.model_ids.batch(submit, number).and_then(|batch| self.model.submit(agenda, batch));
         let model = model.map(|()| self.take_steps(agenda));
         assert_eq!(self.real_ids.reply(real), self.model_ids.reply(model), "{:#?}", self.history);
         self.compare().await;
@@ -280,9 +283,15 @@ impl Queues {
         let mut jobs = Vec::new();
         while let Some(step) = self.model.next_step(agenda) {
             match step {
-                Step::Stored { task, .. } => _ = self.model_ids.job(&task),
-                Step::Ready { task, .. } => _ = self.ready.insert(self.model_ids.job(&task)),
-                Step::Dead { task, .. } => _ = self.ready.remove(&self.model_ids.job(&task)),
+                Step::Stored { task, .. } => {
+                    self.model_ids.job(&task);
+                }
+                Step::Ready { task, .. } => {
+                    self.ready.insert(self.model_ids.job(&task));
+                }
+                Step::Dead { task, .. } => {
+                    self.ready.remove(&self.model_ids.job(&task));
+                }
                 Step::Submitted { tasks, existed } => {
                     jobs = tasks.into_iter().zip(existed).collect()
                 }
@@ -328,7 +337,11 @@ impl Queues {
     }
 
     fn in_state(&self, state: &str) -> Vec<Job> {
-        self.jobs.iter().filter(|(_, it)| it["state"] == state).map(|(job, _)| *job).collect()
+        self.jobs
+            .iter()
+            .filter(|(_, fields)| fields["state"] == state)
+            .map(|(job, _)| *job)
+            .collect()
     }
 
     /// Chooses a call whose outcome does not depend on the order in which the master works.
@@ -336,15 +349,16 @@ impl Queues {
         let any = random.choice(0..self.model_ids.0.len());
         let is_kept_input = |job: &Job| {
             let id = json!(format!("#{job}"));
-            let names =
-                |other: &Value| other["inputs"].as_array().is_some_and(|it| it.contains(&id));
+            let names = |other: &Value| {
+                other["inputs"].as_array().is_some_and(|inputs| inputs.contains(&id))
+            };
             self.in_state("done").contains(job) && self.jobs.values().any(names)
         };
         Some(match random.u8(0..20) {
             0..5 => Call::Submit(Box::new(self.random_submit(random, any))),
             5..10 => {
                 // A cancelled attempt must end before the next one starts.
-                let name = |job: &Job| self.jobs.get(job).map(|it| &it["name"]);
+                let name = |job: &Job| self.jobs.get(job).map(|fields| &fields["name"]);
                 let is_free = |job: &Job| self.running.keys().all(|other| name(other) != name(job));
                 Call::Start(random.choice(self.in_state("waiting")).filter(is_free)?)
             }
@@ -407,7 +421,8 @@ async fn run(calls: impl IntoIterator<Item = Call>) -> Vec<String> {
 /// `PINFOLD_MODEL_SEEDS` sets the number of sequences.
 #[tokio::test]
 async fn random_calls_have_the_same_outcomes() {
-    let seeds = std::env::var("PINFOLD_MODEL_SEEDS").map_or(8, |it| it.parse().expect("a number"));
+    let seeds =
+        std::env::var("PINFOLD_MODEL_SEEDS").map_or(8, |count| count.parse().expect("a number"));
     let fixture = Fixture::start();
     let mut states = BTreeSet::new();
     for seed in 0..seeds {

@@ -213,7 +213,8 @@ async fn schedules_and_their_tasks_keep_unknown_fields() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let client = fixture.client().await;
-    let (schedules, path) = (Schedules::new(client.clone(), &root), format!("{root}/schedules/s"));
+    let schedules = Schedules::new(client.clone(), &root);
+    let path = format!("{root}/schedules/s");
     let definition = ScheduleDefinition::every("s", Duration::from_millis(100));
     schedules.add_definition(&definition).await.expect("add");
     let mut head = header(&client, &path).await;

@@ -71,7 +71,8 @@ async fn row_that_found_or_replaced_a_task_is_not_submitted_again() {
     let keyed = TaskOptions::new().key("k").key_until(KeyUntil::Finished);
     let replacing = keyed.clone().replace(true);
     let rows = [&keyed, &replacing, &replacing, &keyed, &keyed];
-    let rows: Vec<_> = (0..).zip(rows).map(|(number, it)| row(number, number, it)).collect();
+    let rows: Vec<_> =
+        (0..).zip(rows).map(|(number, options)| row(number, number, options)).collect();
     assert_eq!(queue.submit_rows(&rows).await.fates, vec![Submitted; 5]);
     assert_eq!(finish_next(&queue).await, "2");
     assert_eq!(queue.submit_rows(&rows).await.fates, vec![Found; 5]);
@@ -85,7 +86,7 @@ async fn rows_with_a_key_wait_behind_one_that_has_no_room() {
     let free = TaskOptions::new();
     let keyed = TaskOptions::new().key("k").replace(true);
     let rows = [&free, &keyed.clone().max_waiting(1), &keyed, &free];
-    let rows: Vec<_> = (0..).zip(rows).map(|(number, it)| row(0, number, it)).collect();
+    let rows: Vec<_> = (0..).zip(rows).map(|(number, options)| row(0, number, options)).collect();
     assert_eq!(queue.submit_rows(&rows).await.fates, [Submitted, Waits, Waits, Submitted]);
 }
 
@@ -96,7 +97,8 @@ async fn receipts_expire_by_the_time_at_which_they_were_written() {
     let root = fixture.root("queue");
     let queue = TaskQueue::new(client.clone(), &root);
     // One folder has more receipts than a page or a multi holds. All IDs are decades old.
-    let rows: Vec<_> = (0..1_200).map(|it| row(it / 1_199, it, &TaskOptions::new())).collect();
+    let rows: Vec<_> =
+        (0..1_200).map(|number| row(number / 1_199, number, &TaskOptions::new())).collect();
     assert!(queue.submit_rows(&rows).await.error.is_none());
     queue.expire_row_receipts(Duration::from_secs(3_600)).await.unwrap();
     assert_eq!(queue.submit_rows(&rows).await.fates, vec![Found; 1_200]);
@@ -145,7 +147,7 @@ async fn receipts_leave_the_reserve_of_a_quota_free_and_expire_at_it() {
     let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
     let client = connect(&server.address()).await;
     let [limits, stats] =
-        ["limits", "stats"].map(|it| format!("/zookeeper/quota/q/zookeeper_{it}"));
+        ["limits", "stats"].map(|kind| format!("/zookeeper/quota/q/zookeeper_{kind}"));
     for path in ["/q", &limits] {
         ensure_path(&client, path).await.unwrap();
     }

@@ -70,7 +70,9 @@ async fn competing_claims_never_get_the_same_task() {
     }
     let bodies = crate::fixture::all_results(&queue, &tasks).await;
     assert_eq!(bodies.len(), 60);
-    claiming.iter().for_each(|one| one.abort());
+    for claimant in &claiming {
+        claimant.abort();
+    }
 }
 
 #[tokio::test]

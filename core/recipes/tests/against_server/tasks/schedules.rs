@@ -105,8 +105,8 @@ async fn runs_are_skipped_while_the_previous_task_is_unfinished() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
-    let (schedules, path) =
-        (Schedules::new(client.clone(), &root), format!("{root}/schedules/a@b"));
+    let schedules = Schedules::new(client.clone(), &root);
+    let path = format!("{root}/schedules/a@b");
     let often = Schedule::every(100, "p");
     schedules.add_with_overlap("a@b", &often, Overlap::Skip).await.expect("add the schedule");
     let first = start_master(&client, &root, "first").await;

@@ -162,7 +162,8 @@ async fn callers_see_a_cancellation_before_the_handler_has_ended() {
     assert_eq!(error.kind(), ErrorKind::ClaimLost);
     stage.wait_until_released(task).await;
     let stored = queue.dead_letters(None, 2).await.unwrap();
-    let summary: Vec<_> = stored.iter().map(|it| (it.cause, &it.reason, &it.options)).collect();
+    let summary: Vec<_> =
+        stored.iter().map(|letter| (letter.cause, &letter.reason, &letter.options)).collect();
     assert_eq!(summary, [(Cause::Cancelled, &pending.reason, &pending.options)]);
 }
 

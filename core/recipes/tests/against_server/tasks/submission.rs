@@ -76,7 +76,8 @@ async fn concurrent_submissions_share_one_connect_timeout() {
 async fn one_key_for_different_payloads_is_rejected() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    let batch = |payloads: [&'static str; 2]| payloads.map(|it| (it.into(), keyed("k"))).to_vec();
+    let batch =
+        |payloads: [&'static str; 2]| payloads.map(|payload| (payload.into(), keyed("k"))).to_vec();
     let error = queue.submit_batch(batch(["a", "b"])).await.expect_err("one key for two tasks");
     assert!(error.message().contains("payloads 1 and 2"), "{error}");
     assert_eq!(queue.counts().await.expect("get the counts").waiting, 0);

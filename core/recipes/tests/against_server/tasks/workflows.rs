@@ -151,7 +151,7 @@ async fn results_of_many_inputs_may_exceed_the_payload_limit() {
     let handler = async |task: Assignment| match from_json::<Vec<String>>(&task.payload) {
         Ok(parts) => {
             assert!(task.payload.len() > MAX_PAYLOAD);
-            let is_ordered = parts.iter().map(|it| it.parse().unwrap_or(-1)).eq(0..600);
+            let is_ordered = parts.iter().map(|part| part.parse().unwrap_or(-1)).eq(0..600);
             Ok(is_ordered.to_string().into())
         }
         Err(_) => Ok(task.payload),

@@ -29,7 +29,9 @@ impl TaskOptions {
         stored.remove("name");
         let nested = options.stored_failure_options()?;
         stored.remove("on_failure_options");
-        stored.extend((!nested.is_empty()).then(|| ("on_failure_options".into(), nested.into())));
+        if !nested.is_empty() {
+            stored.insert("on_failure_options".into(), nested.into());
+        }
         match json!(stored).to_string().len() {
             0..=MAX_STORED_BYTES => Ok(stored),
             bytes => {

@@ -53,7 +53,8 @@ impl TaskOptions {
         let invalid = |error| invalid_argument(format!("invalid options: {error}"));
         let StoredCall { inputs, outcomes, options } =
             serde_json::from_str(column).map_err(invalid)?;
-        if let Some(name) = DEFAULTS.with(|all| options.keys().find(|it| all.get(it).is_none())) {
+        if let Some(name) = DEFAULTS.with(|all| options.keys().find(|name| all.get(name).is_none()))
+        {
             let message = format!("unknown option {name:?}; a later release may have written it");
             return Err(invalid_argument(message));
         }

@@ -39,12 +39,12 @@ pub enum Query {
     },
     /// Selects the [`OutboxStats`].
     Count,
-    /// Selects the number of marks that say that permanent servers use the table, and the other
-    /// schemas in which a table of the same name has no mark.
+    /// Selects the number of labels that say that permanent servers use the table, and the other
+    /// schemas in which a table of the same name has no label.
     CountMarks,
-    /// Marks the table with a view. It has no effect, or fails, without the privilege for that.
+    /// Labels the table with a view. It has no effect, or fails, without the privilege for that.
     MarkWithView,
-    /// Marks the table by turning this row, which has been submitted, into one that no App owns.
+    /// Labels the table by turning this row, which has been submitted, into one that no App owns.
     MarkWithRow(String),
 }
 
@@ -62,7 +62,9 @@ pub(crate) struct Columns(std::vec::IntoIter<Value>);
 /// Returns the rows of an answer, or the database's error.
 pub(crate) fn parse_answer(answer: &str) -> Result<Vec<Columns>, String> {
     match serde_json::from_str(answer) {
-        Ok(Answer::Rows(rows)) => Ok(rows.into_iter().map(|it| Columns(it.into_iter())).collect()),
+        Ok(Answer::Rows(rows)) => {
+            Ok(rows.into_iter().map(|row| Columns(row.into_iter())).collect())
+        }
         Ok(Answer::Error(error)) => Err(error),
         Err(error) => Err(format!("the database client returned an unexpected result: {error}")),
     }

@@ -122,7 +122,7 @@ mod tests {
             .on_failure("report")
             .on_failure_options(TaskOptions::new().priority(4))
             .submit_once(true);
-        let job = row("[null,null]", &options).and_then(|it| it.decode(5, MAX_PAYLOAD));
+        let job = row("[null,null]", &options).and_then(|row| row.decode(5, MAX_PAYLOAD));
         let direct = options.head(b"[null,null]", 5, MAX_PAYLOAD).expect("valid options");
         assert_eq!(serde_json::json!(job.expect("a valid row").head), serde_json::json!(direct));
     }

@@ -110,9 +110,15 @@ impl ScheduleDefinition {
 impl From<(String, Schedule)> for ScheduleDefinition {
     fn from((name, schedule): (String, Schedule)) -> ScheduleDefinition {
         let Schedule { timing, missed, payload, options } = schedule;
-        let overlap = Overlap::Allow;
-        let options = options.into();
-        ScheduleDefinition { name, timing, missed, overlap, payload, options, former_names: vec![] }
+        ScheduleDefinition {
+            name,
+            timing,
+            missed,
+            overlap: Overlap::Allow,
+            payload,
+            options: options.into(),
+            former_names: vec![],
+        }
     }
 }
 
@@ -205,8 +211,11 @@ impl Schedule {
     }
 
     fn new(timing: Timing, payload: impl Into<Bytes>) -> Schedule {
-        let missed = MissedTimes::default();
-        let options = SubmitOptions::default();
-        Schedule { timing, missed, payload: payload.into(), options }
+        Schedule {
+            timing,
+            missed: MissedTimes::default(),
+            payload: payload.into(),
+            options: SubmitOptions::default(),
+        }
     }
 }

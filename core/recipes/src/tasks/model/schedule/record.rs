@@ -91,20 +91,16 @@ impl ScheduleRecord {
         timing.check(now_ms)?;
         let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();
         let task = TaskHead { id, ..options.head(&payload, now_ms, MAX_SCHEDULED_PAYLOAD)? };
-        let since = 0;
-        let last = 0;
-        let offset = None;
-        let unknown = UnknownFields::new();
         let head = ScheduleHead {
             timing,
             missed,
             task,
-            since,
-            last,
-            offset,
+            since: 0,
+            last: 0,
+            offset: None,
             paused: false,
             retried: None,
-            unknown,
+            unknown: UnknownFields::new(),
         };
         Ok(ScheduleRecord { head, payload })
     }

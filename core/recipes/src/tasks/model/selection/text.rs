@@ -68,7 +68,7 @@ impl TextSearch {
         forms.dedup();
         let forms = forms.iter().map(|form| Finder::new(form).into_owned()).collect();
         let stored = Some(stored_form(text)).filter(|stored| stored != text);
-        let stored_form = stored.map(|it| Finder::new(&it.to_ascii_lowercase()).into_owned());
+        let stored_form = stored.map(|text| Finder::new(&text.to_ascii_lowercase()).into_owned());
         TextSearch { text: text.to_owned(), scope, forms, stored_form }
     }
 

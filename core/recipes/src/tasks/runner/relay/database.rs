@@ -26,7 +26,7 @@ pub struct Database {
 }
 
 /// A row that a listing has found.
-pub(super) struct Listed {
+pub(super) struct ListedRow {
     pub(super) id: String,
     pub(super) size: u64,
     /// `None` if a package of an earlier release has run the query.
@@ -71,8 +71,8 @@ impl Database {
         parse_answer(&self.ask(&query).await)
     }
 
-    pub(super) async fn list(&self, query: Query) -> Result<Vec<Listed>, String> {
-        let convert = |mut row: Columns| Listed {
+    pub(super) async fn list(&self, query: Query) -> Result<Vec<ListedRow>, String> {
+        let convert = |mut row: Columns| ListedRow {
             id: row.text(),
             size: row.number().unwrap_or(0),
             max_waiting: row.number(),

@@ -227,7 +227,8 @@ async fn revoked_handler_keeps_its_slot_until_it_returns() {
     assert!(matches!(revoked, Some(WorkerEvent::Revoked { cause: Cause::Cancelled, .. })));
     let blocked = async {
         wait_for_capacity(&client, &root, "w", 0).await;
-        let place = async || queue.status(&tasks[1]).await.expect("query").map(|it| it.place);
+        let place =
+            async || queue.status(&tasks[1]).await.expect("query").map(|status| status.place);
         while place().await != Some(TaskPlace::Waiting) {}
     };
     tokio::select! {

@@ -19,9 +19,11 @@ impl Flow {
         options: &TaskOptions,
     ) -> Result<Vec<TaskId>, Error> {
         let mut receipts = Receipts::new(parent.clone());
-        let names: Vec<_> =
-            payloads.iter().map(|it| receipts.take("", "", it.as_bytes(), "", &[])).collect();
-        let calls = payloads.iter().map(|it| ((*it).into(), options.clone())).collect();
+        let names: Vec<_> = payloads
+            .iter()
+            .map(|payload| receipts.take("", "", payload.as_bytes(), "", &[]))
+            .collect();
+        let calls = payloads.iter().map(|payload| ((*payload).into(), options.clone())).collect();
         JobBatch::new(calls, true)?.with_receipts(&names)?.submit(&self.queue).await
     }
 }

@@ -1,6 +1,6 @@
 //! Keeps a temporary server from taking the rows of a table that permanent servers use.
 //!
-//! The relays of permanent servers leave a mark in the database. It is a view, so that an idle
+//! The relays of permanent servers leave a label in the database. It is a view, so that an idle
 //! table stays empty. A relay that may not create one keeps one of its relayed rows instead.
 
 use std::time::Duration;
@@ -11,14 +11,14 @@ use tokio::time::Instant;
 use super::Relay;
 use crate::tasks::model::outbox::query::Query;
 
-/// The time between two checks of the mark, which a migration can drop.
+/// The time between two checks of the label, which a migration can drop.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
-/// The last observed state of the mark of an outbox table.
+/// The last observed state of the label of an outbox table.
 #[derive(Default)]
-pub(super) struct Mark {
+pub(super) struct Label {
     checked_at: Option<Instant>,
-    /// Whether the next relayed row must become the mark.
+    /// Whether the next relayed row must become the label.
     pub(super) needs_row: bool,
 }
 
@@ -27,12 +27,12 @@ impl Relay {
         has_capability(&self.queue.session().0, TEMPORARY).await.map_err(|error| error.to_string())
     }
 
-    async fn is_marked(&self) -> Result<bool, String> {
+    async fn is_labelled(&self) -> Result<bool, String> {
         let counted = self.database.run(Query::CountMarks).await?.pop();
         let mut row = counted.ok_or("the database returned no count")?;
-        let marks = row.number().unwrap_or(0);
+        let labels = row.number().unwrap_or(0);
         let schemas = row.optional_text();
-        if let Some(schemas) = schemas.filter(|_| marks > 0) {
+        if let Some(schemas) = schemas.filter(|_| labels > 0) {
             tracing::warn!(
                 table = self.table,
                 schemas,
@@ -40,12 +40,12 @@ impl Relay {
                  if the search path of your connections differs"
             );
         }
-        Ok(marks > 0)
+        Ok(labels > 0)
     }
 
     /// Fails if relaying would destroy jobs that were committed for other servers.
     pub(super) async fn check_ownership(&self) -> Result<(), String> {
-        if self.is_temporary().await? && self.is_marked().await? {
+        if self.is_temporary().await? && self.is_labelled().await? {
             Err("this server is temporary, and permanent servers use the table, so their \
                          jobs would be lost; use a database of your own, or if this is one, drop \
                          the view TABLE_in_use and delete the row whose id is in_use"
@@ -55,16 +55,16 @@ impl Relay {
         }
     }
 
-    /// Marks the table if the servers are permanent. A failure does not keep rows from moving.
-    pub(super) async fn renew_mark(&self, mark: &mut Mark) {
-        if mark.checked_at.is_some_and(|at| at.elapsed() < CHECK_INTERVAL) {
+    /// Labels the table if the servers are permanent. A failure does not keep rows from moving.
+    pub(super) async fn renew_label(&self, label: &mut Label) {
+        if label.checked_at.is_some_and(|at| at.elapsed() < CHECK_INTERVAL) {
             return;
         }
         let Ok(is_temporary) = self.is_temporary().await else { return };
-        mark.checked_at = Some(Instant::now());
-        if !is_temporary && self.is_marked().await == Ok(false) {
+        label.checked_at = Some(Instant::now());
+        if !is_temporary && self.is_labelled().await == Ok(false) {
             drop(self.database.run(Query::MarkWithView).await);
-            mark.needs_row = self.is_marked().await == Ok(false);
+            label.needs_row = self.is_labelled().await == Ok(false);
         }
     }
 }
