@@ -45,10 +45,13 @@ impl MarkerNode {
     /// Applies each group of operations as one multi. This method counts the applied groups in
     /// `done`. The count is valid even if the call fails.
     async fn commit(&mut self, groups: &[Vec<MultiOp>], done: &mut usize) -> Result<(), Error> {
+        // Take the version, so that the next call reads it again if this one is cancelled or ends
+        // with an unknown outcome.
         let base_version = match self.version.take() {
             Some(version) => version,
             None => self.read_version().await?.ok_or_else(|| self.removed_error())?,
         };
+
         let mut has_lost_reply = false;
         let mut backoff = Backoff::new();
         while *done < groups.len() {
@@ -56,6 +59,8 @@ impl MarkerNode {
             let Err(error) = self.send(&groups[*done..end], base_version, done).await else {
                 continue;
             };
+
+            // Operation 0 of each multi is the update of the marker.
             match (classify(&error), error.kind(), error.op_index()) {
                 (ErrorClass::Connection, ..) => {
                     has_lost_reply = true;
@@ -64,24 +69,37 @@ impl MarkerNode {
                 // The marker's version is newer than we expected. This means that the server
                 // applied an earlier write, but the reply was lost.
                 (ErrorClass::Rejected, Protocol(BadVersion), Some(0)) => {}
+                // Every reply has arrived, so the remaining groups were certainly not applied.
                 (ErrorClass::Rejected, Protocol(NoNode), Some(0)) if !has_lost_reply => {
                     return Err(self.removed_error());
                 }
+                // Only the marker could tell whether the unanswered writes were applied, so
+                // `count_applied` reports an unknown outcome.
                 (ErrorClass::Rejected, Protocol(NoNode), Some(0)) => {}
+                // A rejected multi leaves the marker unchanged. The caller's operation indices do
+                // not count the marker.
                 (ErrorClass::Rejected, _, index) => {
                     self.version = Some(version_after(base_version, *done));
                     return Err(error.with_op_index(index.and_then(|index| index.checked_sub(1))));
                 }
                 _ => return Err(error),
             }
-            let unknown_outcome = || self.removed_error().with_outcome(Outcome::MaybeApplied);
-            let applied =
-                self.read_version().await?.ok_or_else(unknown_outcome)?.wrapping_sub(base_version);
-            *done = usize::try_from(applied).unwrap_or_default();
+
+            // A multi from the old connection may still arrive after this read. Resending is safe,
+            // because both copies expect the same version and only one can succeed.
+            *done = self.count_applied(base_version).await?;
             backoff.wait().await;
         }
         self.version = Some(version_after(base_version, *done));
         Ok(())
+    }
+
+    /// Reads how many groups the server has applied since the marker had `base_version`.
+    async fn count_applied(&self, base_version: i32) -> Result<usize, Error> {
+        let Some(version) = self.read_version().await? else {
+            return Err(self.removed_error().with_outcome(Outcome::MaybeApplied));
+        };
+        Ok(usize::try_from(version.wrapping_sub(base_version)).unwrap_or_default())
     }
 
     /// Sends all groups without waiting for replies in between. Each successful reply increments
@@ -92,16 +110,21 @@ impl MarkerNode {
         base_version: i32,
         done: &mut usize,
     ) -> Result<(), Error> {
-        let first = *done;
-        let multi = |(index, ops): (usize, &Vec<MultiOp>)| {
+        // Each multi expects the version that its predecessor leaves, so a group cannot be applied
+        // unless all earlier ones were.
+        let mut pending = Vec::with_capacity(groups.len());
+        for (index, ops) in groups.iter().enumerate() {
             let bump_marker = MultiOp::SetData {
                 path: self.znode.path().to_owned(),
                 data: Some(Bytes::new()),
-                version: version_after(base_version, first + index),
+                version: version_after(base_version, *done + index),
             };
-            self.client.multi(std::iter::once(bump_marker).chain(ops.iter().cloned()).collect())
-        };
-        let pending: Vec<_> = groups.iter().enumerate().map(multi).collect();
+            let multi = std::iter::once(bump_marker).chain(ops.iter().cloned()).collect();
+            pending.push(self.client.multi(multi));
+        }
+
+        // Await every reply, even after an error, so that none is outstanding when the caller
+        // decides how to continue.
         let mut outcome = Ok(());
         for reply in pending {
             match reply.await {
@@ -184,7 +207,10 @@ impl ExactlyOnceWriter {
             let mut done = 0;
             let Err(error) = marker.commit(remaining, &mut done).await else { return Ok(()) };
             *remaining = &remaining[done..];
+
             if error.kind() == ClaimLost {
+                // A new marker has no record of the earlier writes. Continue with one only if the
+                // remaining groups were not applied and do not depend on an earlier read.
                 self.marker = None;
                 if !is_marker_lost_before_write(&error)
                     || remaining.iter().flatten().any(has_expected_version)

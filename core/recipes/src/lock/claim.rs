@@ -93,6 +93,8 @@ impl EphemeralClaim {
             Ok(stat) => return claim.adopt(stat).await,
             Err(error) => error,
         };
+
+        // Operation 0 checks `required`, and operation 1 creates the claim.
         match (error.kind(), error.op_index()) {
             (Protocol(NodeExists), Some(1)) => {
                 claim.mark_deleted();
@@ -214,6 +216,7 @@ impl Drop for EphemeralClaim {
             version: self.version,
             czxid: self.czxid,
             bound_writes: self.bound_writes.take(),
+            // Dropping the copy must not spawn yet another task.
             withdrawn: true,
             runtime: self.runtime.clone(),
         };

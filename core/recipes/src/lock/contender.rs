@@ -87,6 +87,27 @@ impl Departures {
     }
 }
 
+/// The children of a queue's parent, and the departures at the time of that listing.
+#[derive(Debug)]
+struct QueueListing {
+    names: Vec<String>,
+    departures: Departures,
+}
+
+impl QueueListing {
+    fn new(names: Vec<String>, parent: &Stat) -> QueueListing {
+        QueueListing { names, departures: Departures::of(parent) }
+    }
+}
+
+/// A znode that a contender has created but not yet adopted. If the reply to the create was lost,
+/// only the path is known.
+struct CreatedEntry {
+    path: String,
+    stat: Option<Stat>,
+    listing: Option<QueueListing>,
+}
+
 /// An entry in a lock queue. Dropping it deletes the znode, even if the create is still in flight.
 #[derive(Debug)]
 pub(crate) struct Contender {
@@ -103,9 +124,11 @@ pub(crate) struct Contender {
     may_have_duplicates: bool,
     /// The children that were listed immediately after the create. The first check of the queue
     /// consumes this list.
-    initial_children: Option<(Vec<String>, Departures)>,
-    /// The contender's position in the queue and the departures, as of the latest listing.
-    last_seen: (usize, Departures),
+    initial_children: Option<QueueListing>,
+    /// The contender's position in the latest listing.
+    position: usize,
+    /// The departures at the time of the latest listing.
+    departures: Departures,
     /// Set from the acquisition until the znode has been deleted. That can be long after a loss,
     /// which the holder's work may not have noticed.
     pub(super) bound_writes: Option<BoundWrites>,
@@ -124,6 +147,8 @@ impl Contender {
         data: Bytes,
     ) -> Result<Contender, Error> {
         let name_prefix = naming.name_prefix(mode, unique_id(&client));
+        // The contender must exist before the create is sent. If this future is dropped while the
+        // request is in flight, `may_have_duplicates` makes `Drop` search for the znode.
         let mut contender = Contender {
             client,
             parent,
@@ -133,13 +158,17 @@ impl Contender {
             znode: None,
             may_have_duplicates: true,
             initial_children: None,
-            last_seen: Default::default(),
+            position: 0,
+            departures: Departures::default(),
             bound_writes: None,
             withdrawn: false,
             runtime: Handle::current(),
         };
-        let (path, stat) = contender.create(data).await?;
-        contender.adopt(path, stat).await?;
+
+        let created = contender.create(data).await?;
+        contender.initial_children = created.listing;
+        contender.adopt(created.path, created.stat).await?;
+
         let (path, _) = contender.znode();
         if sequence::is_exhausted(path) {
             return Err(claim_lost(
@@ -155,9 +184,8 @@ impl Contender {
         self.znode.as_ref().map_or(("", 0), |(path, czxid)| (path, *czxid))
     }
 
-    /// Creates the znode and returns its path and stat. If the reply is lost, finds the znode
-    /// instead and returns no stat.
-    async fn create(&mut self, data: Bytes) -> Result<(String, Option<Stat>), Error> {
+    /// Creates the znode, or finds it if the reply is lost.
+    async fn create(&mut self, data: Bytes) -> Result<CreatedEntry, Error> {
         let client = &self.client;
         let parent = &self.parent.path;
         let template = format!("{parent}/{}", self.name_prefix);
@@ -167,20 +195,21 @@ impl Contender {
             // Pipeline the listing after the create, so that both take a single round trip.
             let listed = client.get_children(parent);
             let created = created.await?;
-            let listed = listed.await.ok().map(|(names, stat)| (names, Departures::of(&stat)));
-            Ok((created.path, Some(created.stat), listed))
+            // A failed listing must not hide that the create succeeded. `blocker` lists again.
+            let listing = listed.await.ok().map(|(names, stat)| QueueListing::new(names, &stat));
+            Ok(CreatedEntry { path: created.path, stat: Some(created.stat), listing })
         };
         let create = || self.parent.create_child(client, create_and_list);
         let find = || async {
             let first = self.find().await?.into_iter().next();
-            Ok(first.map(|path| (path, None, None)))
+            Ok(first.map(|path| CreatedEntry { path, stat: None, listing: None }))
         };
+
+        // The field stays set until the create has returned, in case this future is dropped.
         let mut may_have_duplicates = false;
         let created = create_once(client, &mut may_have_duplicates, create, find).await;
         self.may_have_duplicates = may_have_duplicates;
-        let (path, stat, initial_children) = created?;
-        self.initial_children = initial_children;
-        Ok((path, stat))
+        created
     }
 
     /// Verifies that the znode belongs to this session and records it. Nothing counts as held until
@@ -211,6 +240,7 @@ impl Contender {
             return Ok(Vec::new());
         }
         let names = retry_on_disconnect(client, || async {
+            // After a reconnection, this server may not have applied the create yet.
             let synced = client.sync(parent);
             let names = client.get_children(parent);
             synced.await?;
@@ -251,6 +281,9 @@ impl Contender {
                 Err(error) if error.is(NoNode) => continue,
                 Err(error) => return Err(error),
             };
+
+            // Waking up grants nothing: the blocker may have been a waiter that gave up. Only the
+            // next listing decides.
             tokio::select! {
                 biased;
                 fired = wait_for_watch(&self.client, watch) => fired?,
@@ -265,15 +298,14 @@ impl Contender {
     /// one until its session expires. Polling the stat of the parent costs the same for any length
     /// of the queue.
     async fn wait_for_departures(&self) {
-        let (position, listed) = &self.last_seen;
         let needed = match self.rule {
-            Rule::FirstN(permits) if *position > permits => position - permits + 1,
+            Rule::FirstN(permits) if self.position > permits => self.position - permits + 1,
             _ => return std::future::pending().await,
         };
         loop {
             tokio::time::sleep(self.client.session_timeout() / POLLS_PER_TIMEOUT).await;
             let Ok(Some(stat)) = self.client.exists(&self.parent.path).await else { return };
-            if Departures::of(&stat).since(*listed) >= needed {
+            if Departures::of(&stat).since(self.departures) >= needed {
                 return;
             }
         }
@@ -281,13 +313,13 @@ impl Contender {
 
     /// Reads the queue and returns this contender's current blocker.
     async fn blocker(&mut self) -> Result<Blocker, Error> {
-        if let Some((names, departures)) = self.initial_children.take() {
-            return self.blocker_among(&names, departures).await;
+        if let Some(listing) = self.initial_children.take() {
+            return self.blocker_among(&listing).await;
         }
         let listed =
             retry_on_disconnect(&self.client, || self.client.get_children(&self.parent.path));
         match listed.await {
-            Ok((names, stat)) => self.blocker_among(&names, Departures::of(&stat)).await,
+            Ok((names, stat)) => self.blocker_among(&QueueListing::new(names, &stat)).await,
             Err(error) if error.is(NoNode) => {
                 Err(claim_lost(self.znode().0, "the contender's znode and its parent were removed"))
             }
@@ -295,15 +327,15 @@ impl Contender {
         }
     }
 
-    async fn blocker_among(
-        &mut self,
-        names: &[String],
-        departures: Departures,
-    ) -> Result<Blocker, Error> {
+    /// Records this contender's position in `listing`, and returns its blocker. The listing must
+    /// have been requested after the create, because a missing znode counts as a loss.
+    async fn blocker_among(&mut self, listing: &QueueListing) -> Result<Blocker, Error> {
+        let names = &listing.names;
         let ranked = self.naming.ranked(names);
         if ranked.len() < names.len() {
             warn_of_foreign_contenders(&self.client, &self.parent.path, self.naming, names);
         }
+
         // This attempt can have duplicate znodes if we retried the create request. Use the znode
         // that is first in the queue, so that the contender never waits for its own duplicate.
         let position = ranked.iter().position(|other| other.name.starts_with(&self.name_prefix));
@@ -314,7 +346,9 @@ impl Contender {
         if path != self.znode().0 {
             self.adopt(path, None).await?;
         }
-        self.last_seen = (position, departures);
+
+        self.position = position;
+        self.departures = listing.departures;
         Ok(self.rule.blocker(&ranked, position))
     }
 
@@ -324,6 +358,7 @@ impl Contender {
         // Unlike `exists`, `get` does not leave a watch behind if the znode is missing.
         let watched = retry_on_disconnect(&self.client, || self.client.get_watch(&path));
         let (_, stat, watch) = watched.await?;
+        // `announce_lease` raises the version. If it already has, the watch has missed that write.
         let has_lease = matches!(self.rule, Rule::FirstN(_)) && stat.version > 0;
         Ok((!has_lease).then_some(watch))
     }
@@ -335,7 +370,7 @@ impl Contender {
             retry_on_disconnect(&self.client, || self.client.get_children_watch(&self.parent.path));
         let (names, stat, watch) = watched.await?;
         let is_first_waiter =
-            self.blocker_among(&names, Departures::of(&stat)).await? == Blocker::AnyHolder;
+            self.blocker_among(&QueueListing::new(names, &stat)).await? == Blocker::AnyHolder;
         Ok(is_first_waiter.then_some(watch))
     }
 
@@ -363,6 +398,8 @@ impl Contender {
                 retry_on_disconnect(&self.client, || self.client.delete(path, -1)).await,
             )?;
         }
+
+        // Only an empty listing ends the search, so a delete whose reply is lost is checked again.
         while self.may_have_duplicates {
             let others = self.find().await?;
             self.may_have_duplicates = !others.is_empty();
@@ -374,6 +411,7 @@ impl Contender {
                 }
             }
         }
+
         self.withdrawn = true;
         self.parent.clean_up(&self.client, self.znode().0).await;
         Ok(())
@@ -395,8 +433,10 @@ impl Drop for Contender {
             znode: self.znode.take(),
             may_have_duplicates: self.may_have_duplicates,
             initial_children: None,
-            last_seen: self.last_seen,
+            position: self.position,
+            departures: self.departures,
             bound_writes: self.bound_writes.take(),
+            // Dropping the copy must not spawn yet another task.
             withdrawn: true,
             runtime: self.runtime.clone(),
         };

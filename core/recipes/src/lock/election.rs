@@ -158,33 +158,20 @@ impl LeaderElection {
         if self.queue.naming != naming::ELECTION {
             return Err(invalid_argument("a priority requires the Pinfold election layout"));
         }
+
+        // Both queues must use one session, even if the client renews its session meanwhile.
         let queue = self.queue.on_current_session();
-        let LockQueue { client, mut naming, path: parent, .. } = waiting_queue(&queue);
-        naming.priority = Some(priority);
-        let mode = Mode::Exclusive;
-        let waiter_data = data.clone();
-        let entered = Contender::enter(
-            client.clone(),
-            Parent::new(&parent, queue.removes_when_empty),
-            naming,
-            mode,
-            Rule::First,
-            waiter_data,
-        );
-        let mut waiting = entered.await?;
+        let client = &queue.client;
+        let mut waiting = enter_waiting_queue(&queue, priority, data.clone()).await?;
         loop {
+            // Check in every round, because a higher priority may have overtaken this candidate.
             waiting.wait_until_unblocked().await?;
-            if let Some(leader) = retry_on_disconnect(&client, || read_leader(&queue)).await? {
-                let watched =
-                    retry_on_disconnect(&client, || client.get_watch(&leader.candidate)).await;
-                match none_if_missing(watched)? {
-                    Some((_, _, mut watch)) => {
-                        watch.next().await;
-                    }
-                    None => continue,
-                }
-                wait_for_connection(&client).await?;
-            } else if let Some(hold) = queue.try_acquire(mode, data.clone()).await? {
+
+            // The main queue ignores priorities, so the candidate must never wait in it.
+            if let Some(leader) = retry_on_disconnect(client, || read_leader(&queue)).await? {
+                wait_for_change(client, &leader).await?;
+            } else if let Some(hold) = queue.try_acquire(Mode::Exclusive, data.clone()).await? {
+                // Leaving any earlier would let the next waiter compete for this term.
                 waiting.withdraw().await?;
                 return Ok(Leadership(hold));
             }
@@ -221,6 +208,27 @@ impl LeaderElection {
 /// Returns the queue in which candidates with a priority wait.
 fn waiting_queue(queue: &LockQueue) -> LockQueue {
     LockQueue::new(queue.client.clone(), &format!("{}/waiting", queue.path), naming::WAITING)
+}
+
+/// Joins the queue in which the candidates of `queue` wait by priority.
+async fn enter_waiting_queue(
+    queue: &LockQueue,
+    priority: u16,
+    data: Bytes,
+) -> Result<Contender, Error> {
+    let LockQueue { client, mut naming, path, .. } = waiting_queue(queue);
+    naming.priority = Some(priority);
+    let parent = Parent::new(&path, queue.removes_when_empty);
+    Contender::enter(client, parent, naming, Mode::Exclusive, Rule::First, data).await
+}
+
+/// Waits until `leader` may have left. The caller must read the leader again.
+async fn wait_for_change(client: &Client, leader: &Leader) -> Result<(), Error> {
+    let watched = retry_on_disconnect(client, || client.get_watch(&leader.candidate)).await;
+    let Some((_, _, mut watch)) = none_if_missing(watched)? else { return Ok(()) };
+    watch.next().await;
+    drop(watch);
+    wait_for_connection(client).await
 }
 
 /// Reads the current leader from the server.

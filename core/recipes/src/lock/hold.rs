@@ -192,22 +192,27 @@ impl Hold {
         if !self.guard.is_held() {
             return Err(claim_lost(&self.path, "the lock or claim is no longer held"));
         }
+
+        // The local check cannot rule out a loss before the request arrives, so the server checks
+        // again. Its checks come first, so that a loss takes precedence over an error in `ops`.
         let mut guarded = self.checks();
         let offset = guarded.len();
         guarded.extend(ops);
         match self.guard.await_write(self.client.multi(guarded)).await {
             Ok(mut results) => Ok(results.split_off(offset)),
-            Err(error) => Err(match error.op_index() {
-                Some(index)
-                    if index < offset && matches!(error.kind(), Protocol(NoNode | BadVersion)) =>
-                {
-                    self.guard.report_loss(format!("{} was removed", self.path));
-                    claim_lost(&self.path, "the holder's znode was removed or replaced")
-                }
-                Some(index) => error.with_op_index(index.checked_sub(offset)),
-                None => error,
-            }),
+            Err(error) => Err(self.handle_write_error(error, offset)),
         }
+    }
+
+    /// Converts the error of a multi that starts with `checks` checks of this hold, and reports the
+    /// loss if one of them shows that the hold has ended.
+    fn handle_write_error(&self, error: Error, checks: usize) -> Error {
+        let Some(index) = error.op_index() else { return error };
+        if index < checks && matches!(error.kind(), Protocol(NoNode | BadVersion)) {
+            self.guard.report_loss(format!("{} was removed", self.path));
+            return claim_lost(&self.path, "the holder's znode was removed or replaced");
+        }
+        error.with_op_index(index.checked_sub(checks))
     }
 
     /// Releases the hold. On success, the next waiting client can acquire it.

@@ -21,7 +21,7 @@ const REMEDIES: [(Naming, &str); 5] = [
     (naming::ELECTION, "an election with the layout pinfold"),
 ];
 
-/// What a session has already logged.
+/// The warnings that have been logged for a session, which are not repeated.
 #[derive(Default)]
 struct Reported {
     paths: Mutex<HashSet<String>>,

@@ -32,7 +32,8 @@ impl Default for Budgets {
     }
 }
 
-/// Returns the permits for a reply. One that exceeds the budget has it to itself.
+/// Returns the number of permits that a reply needs. A reply larger than the budget takes all of
+/// them, so that it is read alone instead of waiting forever.
 fn permits(bytes: usize) -> u32 {
     u32::try_from(bytes).unwrap_or(u32::MAX).min(BUDGET_BYTES)
 }

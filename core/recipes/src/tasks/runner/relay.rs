@@ -69,6 +69,8 @@ struct RelayProgress {
     has_moved: bool,
     /// Whether a row already had a receipt, which suggests another relay.
     has_found: bool,
+    /// Whether the listing filled a page, so that more rows may follow.
+    has_more: bool,
     /// The rows for which the queue has had no room.
     refused: Option<Skipped>,
     /// The reason why rows wait.
@@ -103,6 +105,65 @@ impl Skipped {
 
     fn covers(self, other: Skipped) -> bool {
         self.and(other) == self
+    }
+}
+
+/// The state that determines which rows a relay lists next, and when.
+struct PollPacing {
+    backoff: Backoff,
+    /// The rows that the next listing skips. `None` unless a search past waiting rows is under way.
+    skipped: Option<Skipped>,
+    /// The end of the latest poll that skipped rows.
+    skipped_at: Instant,
+    /// The end of the latest poll that moved a row.
+    moved_at: Instant,
+}
+
+impl PollPacing {
+    fn new(now: Instant) -> PollPacing {
+        PollPacing { backoff: Backoff::new(), skipped: None, skipped_at: now, moved_at: now }
+    }
+
+    /// Records the outcome of the poll that began at `started_at`, and waits until the next is due.
+    async fn wait_after(&mut self, progress: &RelayProgress, started_at: Instant) {
+        if progress.has_moved {
+            self.moved_at = Instant::now();
+            self.backoff.reset();
+        }
+        let was_skipping = self.skipped.is_some();
+        self.skipped = self.next_skipped(progress);
+        if was_skipping {
+            self.skipped_at = Instant::now();
+        }
+
+        let is_draining = progress.has_more && progress.has_moved && progress.refused.is_none();
+        if self.skipped.is_some() || is_draining {
+            return;
+        }
+
+        if progress.obstacle.is_some() {
+            self.backoff.wait().await;
+        } else if progress.has_moved {
+            sleep(BUSY_INTERVAL.saturating_sub(started_at.elapsed())).await;
+        } else {
+            // A poll that skipped the waiting rows does not show that their obstacle is gone.
+            if !was_skipping {
+                self.backoff.reset();
+            }
+            let is_busy = self.moved_at.elapsed() < BUSY_PERIOD;
+            let interval = if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL };
+            sleep((2 * started_at.elapsed()).clamp(interval, MAX_INTERVAL)).await;
+        }
+    }
+
+    /// Starts, continues or ends the search past the rows that wait.
+    fn next_skipped(&self, progress: &RelayProgress) -> Option<Skipped> {
+        // A search polls without a pause, so each further step must skip more rows or move some.
+        match (self.skipped, progress.refused) {
+            (None, refused) => refused.filter(|_| self.skipped_at.elapsed() > SKIP_INTERVAL),
+            (Some(old), Some(new)) => (!old.covers(new)).then(|| old.and(new)),
+            (Some(old), None) => (progress.has_more && progress.has_moved).then_some(old),
+        }
     }
 }
 
@@ -151,17 +212,17 @@ impl Relay {
     async fn poll(&self, mut is_leader: watch::Receiver<bool>) -> Infallible {
         let mut role = Role::default();
         let mut label = Label::default();
-        let mut backoff = Backoff::new();
-        let mut skipped = None::<Skipped>;
         let mut warned_at = None::<Instant>;
-        let [mut moved_at, mut caught_up_at, mut skipped_at] = [Instant::now(); 3];
+        let mut caught_up_at = Instant::now();
+        let mut pacing = PollPacing::new(caught_up_at);
         loop {
             let started_at = Instant::now();
             let is_active = *is_leader.borrow_and_update() || role.is_helping();
+            // A standby needs only the first row, to see whether another relay moves it.
             let limit = if is_active { PAGE } else { 1 };
-            let progress = match self.list(skipped.unwrap_or_default(), limit).await {
+            let progress = match self.list(pacing.skipped.unwrap_or_default(), limit).await {
                 Ok(first) if !is_active => {
-                    skipped = None;
+                    pacing.skipped = None;
                     if !role.observe(first.into_iter().next().map(|row| row.id)) {
                         drop(timeout(STANDBY_INTERVAL, is_leader.changed()).await);
                     }
@@ -169,23 +230,22 @@ impl Relay {
                 }
                 Ok(rows) => {
                     self.renew_label(&mut label).await;
-                    self.relay(&rows, &mut label)
-                        .await
-                        .map(|progress| (progress, rows.len() == PAGE as usize))
+                    let has_more = rows.len() == PAGE as usize;
+                    let relayed = self.relay(&rows, &mut label).await;
+                    relayed.map(|progress| RelayProgress { has_more, ..progress })
                 }
                 Err(error) => Err(error),
             };
-            let failed = |error| {
-                (RelayProgress { obstacle: Some(error), ..RelayProgress::default() }, false)
-            };
             let is_database_healthy = progress.is_ok();
-            let (progress, has_more) = progress.unwrap_or_else(failed);
+            let progress = progress.unwrap_or_else(|error| RelayProgress {
+                obstacle: Some(error),
+                ..RelayProgress::default()
+            });
+
             role.record(progress.has_moved, progress.has_found);
-            if progress.has_moved {
-                moved_at = Instant::now();
-                backoff.reset();
-            }
-            if is_database_healthy && (!has_more || caught_up_at.elapsed() > EXPIRY_INTERVAL) {
+            if is_database_healthy
+                && (!progress.has_more || caught_up_at.elapsed() > EXPIRY_INTERVAL)
+            {
                 caught_up_at = Instant::now();
                 self.budget.on_caught_up();
             }
@@ -195,30 +255,8 @@ impl Relay {
                 warned_at = Some(Instant::now());
                 tracing::warn!(table = self.table, error, "cannot relay the outbox; its rows wait");
             }
-            let was_skipping = skipped.is_some();
-            skipped = match (skipped, progress.refused) {
-                (None, refused) => refused.filter(|_| skipped_at.elapsed() > SKIP_INTERVAL),
-                (Some(old), Some(new)) => (!old.covers(new)).then(|| old.and(new)),
-                (Some(old), None) => (has_more && progress.has_moved).then_some(old),
-            };
-            if was_skipping {
-                skipped_at = Instant::now();
-            }
-            if skipped.is_some() || (has_more && progress.has_moved && progress.refused.is_none()) {
-                continue;
-            }
-            if progress.obstacle.is_some() {
-                backoff.wait().await;
-            } else if progress.has_moved {
-                sleep(BUSY_INTERVAL.saturating_sub(started_at.elapsed())).await;
-            } else {
-                if !was_skipping {
-                    backoff.reset();
-                }
-                let is_busy = moved_at.elapsed() < BUSY_PERIOD;
-                let interval = if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL };
-                sleep((2 * started_at.elapsed()).clamp(interval, MAX_INTERVAL)).await;
-            }
+
+            pacing.wait_after(&progress, started_at).await;
         }
     }
 
@@ -259,11 +297,16 @@ impl Relay {
         }
         while !listed.is_empty() {
             let batch = listed.split_off(..batch_len(listed)).unwrap_or_default();
+
+            // Read the epoch before the rows. Another relay may submit and delete a row after we
+            // have read it. If its receipt is removed too, only the ended epoch keeps us from
+            // submitting the row again.
             let epoch = queue.epoch().await.map_err(|error| error.to_string())?;
             let ids = batch.iter().map(|row| row.id.clone()).collect();
             let rows = self.database.run(Query::Read(ids)).await?;
             let rows: Vec<_> = rows.into_iter().map(Columns::into_row).collect();
             let RowOutcomes { fates, error } = queue.submit(&rows, epoch).await;
+
             let mut stored = Vec::new();
             let mut first_waiting = None;
             for (row, fate) in rows.into_iter().zip(fates) {
@@ -280,6 +323,7 @@ impl Relay {
             let count = stored.len();
             self.delete(stored, label).await?;
             self.budget.on_batch(count);
+
             if let Some(row) = first_waiting {
                 progress.refused = Skipped::like(&row, error.as_ref());
                 if error.as_ref().is_some_and(|error| error.is(QuotaExceeded)) {
@@ -305,6 +349,9 @@ impl Relay {
             // This fails if another relay has labelled the table.
             drop(self.database.run(Query::MarkWithRow(first.clone())).await);
         }
+
+        // A released receipt may be removed early, so its row must be gone first. Otherwise the
+        // row could be submitted again.
         let rows: Vec<_> = ids.iter().flat_map(|id| RowId::parse(id)).collect();
         self.database.run(Query::Delete(ids)).await?;
         RelayedQueue(&self.queue).release(&rows).await.map_err(|error| error.to_string())
