@@ -69,7 +69,7 @@ impl MarkerNode {
                 // The marker's version is newer than we expected. This means that the server
                 // applied an earlier write, but the reply was lost.
                 (ErrorClass::Rejected, Protocol(BadVersion), Some(0)) => {}
-                // Every reply has arrived, so the remaining groups were certainly not applied.
+                // No earlier reply was lost, so the remaining groups were not applied.
                 (ErrorClass::Rejected, Protocol(NoNode), Some(0)) if !has_lost_reply => {
                     return Err(self.removed_error());
                 }

@@ -159,7 +159,6 @@ impl LeaderElection {
             return Err(invalid_argument("a priority requires the Pinfold election layout"));
         }
 
-        // Both queues must use one session, even if the client renews its session meanwhile.
         let queue = self.queue.on_current_session();
         let client = &queue.client;
         let mut waiting = enter_waiting_queue(&queue, priority, data.clone()).await?;

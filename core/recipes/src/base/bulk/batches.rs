@@ -120,7 +120,9 @@ async fn run(client: Client, mut writes: mpsc::UnboundedReceiver<(Vec<MultiOp>, 
                 let class = outcome.as_ref().err().map(classify);
                 let is_rejected = class == Some(ErrorClass::Rejected);
                 let outcome = (replies.len() == 1 || !is_rejected).then_some(outcome);
-                for reply in replies { drop(reply.send(outcome.clone())); }
+                for reply in replies {
+                    drop(reply.send(outcome.clone()));
+                }
             }
             else => return,
         }

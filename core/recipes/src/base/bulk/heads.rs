@@ -57,10 +57,8 @@ impl HeadReader {
             for &index in covered {
                 let found = page.children.remove(names[index]).ok_or(NoNode);
                 let found = found.and_then(|child| child.ok_or(NoAuth));
-                reads.push((
-                    index,
-                    found.map_err(|code| Error::protocol(code).with_path(path(index))),
-                ));
+                let found = found.map_err(|code| Error::protocol(code).with_path(path(index)));
+                reads.push((index, found));
             }
         }
         let read = async |index: usize| {

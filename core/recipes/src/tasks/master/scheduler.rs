@@ -214,11 +214,11 @@ impl Scheduler {
         // An assignment can reach a worker of an earlier release that has just taken over the ID.
         let records_starts = state.head.as_ref().is_none_or(|head| head.records_starts);
         if terms.is_ordinary && records_starts {
-            self.deadlines.await_start((task, worker), limits, age, self.now);
+            self.deadlines.await_start(task, worker, limits, age, self.now);
         } else if terms.is_offer && records_starts {
             let check_delay = self.limiter.start_check_delay(task);
             let wait = OfferWait { check_delay, transfer_time: state.downloads.transfer_time() };
-            self.deadlines.offer((task, worker), limits, age, wait, self.now);
+            self.deadlines.offer(task, worker, limits, age, wait, self.now);
             if state.downloads.contains(task) {
                 self.deadlines.watch(task, worker);
             }

@@ -159,7 +159,8 @@ impl Deadlines {
     /// Starts tracking an offer that was made `age` ago.
     pub(crate) fn offer(
         &mut self,
-        (task, worker): (&TaskId, &str),
+        task: &TaskId,
+        worker: &str,
         limits: TimeLimits,
         age: Duration,
         wait: OfferWait,
@@ -173,7 +174,8 @@ impl Deadlines {
     /// Starts tracking an ordinary assignment that was made `age` ago, if it has a limit.
     pub(crate) fn await_start(
         &mut self,
-        (task, worker): (&TaskId, &str),
+        task: &TaskId,
+        worker: &str,
         limits: TimeLimits,
         age: Duration,
         now: Instant,
@@ -225,7 +227,8 @@ impl Deadlines {
     pub(crate) fn resume(
         &mut self,
         task: &TaskId,
-        (earlier, gap): (&Deadlines, Duration),
+        earlier: &Deadlines,
+        gap: Duration,
         reported: Option<i64>,
         now: Instant,
     ) {
@@ -467,7 +470,8 @@ mod tests {
         for (n, close) in [(1, LONG_LIMIT_MS - 1), (2, LONG_LIMIT_MS)] {
             let limits = Limits { start: 0, close, beat: 0 };
             deadlines.offer(
-                (&task(n), "w"),
+                &task(n),
+                "w",
                 limits.into(),
                 Duration::ZERO,
                 OfferWait::default(),
@@ -485,7 +489,7 @@ mod tests {
     fn ordinary_assignment_is_never_overdue_before_its_start_is_recorded() {
         let mut deadlines = Deadlines::default();
         let mut now = Instant::now();
-        deadlines.await_start((&task(1), "w"), Limits::default().into(), Duration::ZERO, now);
+        deadlines.await_start(&task(1), "w", Limits::default().into(), Duration::ZERO, now);
         for (through, started) in [(0, vec![]), (0, vec![]), (7, vec![task(1)])] {
             now += WITHDRAWAL_DELAY;
             assert_eq!((deadlines.tick(now), deadlines.next_reads().len()), (vec![], 1));
@@ -507,7 +511,7 @@ mod tests {
             let mut deadlines = Deadlines::default();
             let now = start + seconds * SECOND;
             deadlines.start(&task(1), "w", limits(turn), Duration::ZERO, now);
-            deadlines.resume(&task(1), (&earlier, SECOND), Some(reported), now);
+            deadlines.resume(&task(1), &earlier, SECOND, Some(reported), now);
             deadlines.next_timer().map(|at| (at - start).as_secs())
         };
         assert_eq!(next_timer(1, 7, 3), Some(5), "only the gap extends the heartbeat");

@@ -16,11 +16,8 @@ impl FoundTask {
     pub(crate) fn error_name(&self) -> Option<&str> {
         let is_current = self.state() == TaskState::Dead || self.head.attempt > 1;
         let cause = self.head.history.last.as_ref().filter(|_| is_current)?.cause;
-        Some(
-            Some(self.head.history.error_type())
-                .filter(|word| !word.is_empty())
-                .unwrap_or(cause.as_str()),
-        )
+        let error_type = self.head.history.error_type();
+        Some(if error_type.is_empty() { cause.as_str() } else { error_type })
     }
 
     /// Returns the message of the last failure, or an empty string.

@@ -134,8 +134,8 @@ impl Scheduler {
                 if let Some(found) = found {
                     let age = if gap.is_some() { Duration::ZERO } else { found.age };
                     scheduler.track(&worker, &task, &found.terms, age);
-                    let earlier = (&before.deadlines, gap.unwrap_or_default());
-                    scheduler.deadlines.resume(&task, earlier, found.reported, now);
+                    let gap = gap.unwrap_or_default();
+                    scheduler.deadlines.resume(&task, &before.deadlines, gap, found.reported, now);
                     scheduler.deadlines.mark_outdated(&worker);
                 }
                 scheduler.record_owner(worker, task);

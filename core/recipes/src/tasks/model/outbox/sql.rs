@@ -357,8 +357,8 @@ impl OutboxTable {
             }
         };
         format!(
-            "SELECT (SELECT {views}) + (SELECT COUNT(*) FROM {} WHERE id = '{LABEL_ID}') AS marks, \
-             {} AS copies",
+            "SELECT (SELECT {views}) + (SELECT COUNT(*) FROM {} WHERE id = '{LABEL_ID}') \
+             AS marks, {} AS copies",
             self.escape(&self.name),
             copies.as_deref().unwrap_or("NULL")
         )

@@ -47,8 +47,8 @@ impl Relay {
     pub(super) async fn check_ownership(&self) -> Result<(), String> {
         if self.is_temporary().await? && self.is_labelled().await? {
             Err("this server is temporary, and permanent servers use the table, so their \
-                         jobs would be lost; use a database of your own, or if this is one, drop \
-                         the view TABLE_in_use and delete the row whose id is in_use"
+                 jobs would be lost; use a database of your own, or if this is one, drop \
+                 the view TABLE_in_use and delete the row whose id is in_use"
                 .to_owned())
         } else {
             Ok(())
