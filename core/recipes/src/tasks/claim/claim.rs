@@ -82,7 +82,8 @@ pub struct Claim {
 async fn enforce_deadlines(
     client: Client,
     held_task: HeldTask,
-    (settled, lost): (Arc<AtomicBool>, Arc<AtomicBool>),
+    settled: Arc<AtomicBool>,
+    lost: Arc<AtomicBool>,
     mut heartbeats: watch::Receiver<()>,
 ) {
     let task = &held_task.task;
@@ -103,7 +104,7 @@ async fn enforce_deadlines(
         if settled.load(Ordering::Acquire) {
             return;
         }
-        // Mark the claim as lost before another worker can receive the task.
+        // Flag the claim as lost before another worker can receive the task.
         lost.store(true, Ordering::Release);
         log_missed_deadline(task, &held_task.worker, &reason);
         let settlement =
@@ -120,7 +121,7 @@ async fn enforce_deadlines(
 impl Claim {
     /// Creates the handle for a task that has just been claimed.
     ///
-    /// If the handle is dropped before `mark_delivered` is called, the task returns to the queue
+    /// If the handle is dropped before `deliver` is called, the task returns to the queue
     /// and the attempt is not counted.
     pub(crate) fn new(
         client: &Client,
@@ -132,8 +133,13 @@ impl Claim {
         let (heartbeats, receiver) = watch::channel(());
         let settled = Arc::default();
         let lost = Arc::default();
-        let flags = (Arc::clone(&settled), Arc::clone(&lost));
-        tokio::spawn(enforce_deadlines(client.clone(), held_task.clone(), flags, receiver));
+        tokio::spawn(enforce_deadlines(
+            client.clone(),
+            held_task.clone(),
+            Arc::clone(&settled),
+            Arc::clone(&lost),
+            receiver,
+        ));
         Claim {
             task: held_task.task.clone(),
             payload: held_task.payload.clone(),
@@ -154,9 +160,9 @@ impl Claim {
         }
     }
 
-    /// Marks the claim as delivered. There must be no `.await` between this call and returning the
+    /// Flags the claim as delivered. There must be no `.await` between this call and returning the
     /// claim to the application.
-    pub(crate) fn mark_delivered(self) -> Claim {
+    pub(crate) fn deliver(self) -> Claim {
         self.delivered.store(true, Ordering::Release);
         self
     }

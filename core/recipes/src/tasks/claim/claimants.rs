@@ -62,7 +62,7 @@ impl Claimants {
             let closed = || session_ended_error(SessionState::Closed);
             self.requests.send(request).map_err(|_| closed())?;
             match response.await.map_err(|_| closed())?? {
-                Some(claim) => return Ok(claim.mark_delivered()),
+                Some(claim) => return Ok(claim.deliver()),
                 None => self.discard_registration(worker, &slot),
             }
         }

@@ -22,9 +22,9 @@ use crate::base::registration::Registration;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, has_ended, session_ended_error};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::claim::attempt::{ClaimAttempt, ClaimOutcome};
 use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::orphans::reclaim_orphans;
+use crate::tasks::claim::pending::{ClaimOutcome, PendingClaim};
 use crate::tasks::claim::policy::ClaimPolicy;
 use crate::tasks::layout::{Creator, Layout, QueueNode};
 use crate::tasks::master::backlog::hidden::HiddenTasks;
@@ -71,8 +71,12 @@ pub(super) struct ClaimRequest {
     pub(super) reply: oneshot::Sender<Result<Option<Claim>, Error>>,
 }
 
-/// A claim attempt that has ended, with its request and its task.
-type EndedAttempt = (ClaimRequest, TaskId, Result<ClaimOutcome, Error>);
+/// The outcome of a [`PendingClaim`], with its request and its task.
+struct ClaimReply {
+    request: ClaimRequest,
+    task: TaskId,
+    outcome: Result<ClaimOutcome, Error>,
+}
 
 /// The background task that watches a queue and serves claim requests until the request channel
 /// closes.
@@ -82,7 +86,7 @@ pub(super) struct Dispatcher {
     inbox: mpsc::UnboundedReceiver<ClaimRequest>,
     /// The pending requests, in order of arrival.
     requests: Vec<ClaimRequest>,
-    attempts: FuturesUnordered<BoxFuture<'static, EndedAttempt>>,
+    pending_claims: FuturesUnordered<BoxFuture<'static, ClaimReply>>,
     transits: Transits,
     /// The persistent watches on the queue. If there are none, the next pass sets them.
     watches: SelectAll<Watch>,
@@ -137,7 +141,7 @@ impl Dispatcher {
             layout: layout.clone(),
             inbox,
             requests: Vec::new(),
-            attempts: FuturesUnordered::new(),
+            pending_claims: FuturesUnordered::new(),
             transits,
             watches: SelectAll::new(),
             states: client.states(),
@@ -184,7 +188,7 @@ impl Dispatcher {
         }
         // Let the claims in flight finish. If a claim succeeds but its caller has gone, the task
         // returns to the queue.
-        while self.attempts.next().await.is_some() {}
+        while self.pending_claims.next().await.is_some() {}
     }
 
     /// Fails all pending requests with `error`.
@@ -199,7 +203,7 @@ impl Dispatcher {
         while let Ok(request) = self.inbox.try_recv() {
             self.requests.push(request);
         }
-        while let Some(ended) = self.attempts.next().now_or_never().flatten() {
+        while let Some(ended) = self.pending_claims.next().now_or_never().flatten() {
             self.on_claim_outcome(ended);
         }
         self.requests.retain(|request| !request.reply.is_closed());
@@ -256,7 +260,7 @@ impl Dispatcher {
                 let abilities = abilities.clone();
                 let head = WorkerHead { abilities, failing, ..WorkerHead::with_links() };
                 none_if_unreadable(registration.write(encode(&head, b"")).await)?;
-                self.policy.mark_published(worker, failing);
+                self.policy.on_published(worker, failing);
             }
         }
         for workers in self.policy.peers_to_read(&self.backlog, now).chunks(self.window()) {
@@ -290,7 +294,7 @@ impl Dispatcher {
                 Some(request) => self.requests.push(request),
                 None => return false,
             },
-            Some(ended) = self.attempts.next() => self.on_claim_outcome(ended),
+            Some(ended) = self.pending_claims.next() => self.on_claim_outcome(ended),
             Some(event) = self.watches.next(), if is_alive => self.handle_event(event),
             _ = self.states.changed(), if is_alive => self.stale = true,
             Some(finding) = OptionFuture::from(hidden) => {
@@ -349,7 +353,7 @@ impl Dispatcher {
     async fn list(&mut self) -> Result<(), Error> {
         // Finish the claims in flight before listing the waiting tasks. Otherwise, the list could
         // include a task that we are in the middle of claiming.
-        while let Some(ended) = self.attempts.next().await {
+        while let Some(ended) = self.pending_claims.next().await {
             self.on_claim_outcome(ended);
         }
         let client = &self.client;
@@ -407,7 +411,9 @@ impl Dispatcher {
         if let Some(node) = node.as_ref().filter(|_| self.follows_results) {
             self.graph.on_event(node, event.kind, Instant::now());
         }
-        if let (Some(QueueNode::Task(_)), Some(hidden)) = (&node, &mut self.hidden) {
+        if let Some(QueueNode::Task(_)) = &node
+            && let Some(hidden) = &mut self.hidden
+        {
             hidden.on_event(&event);
         }
         match (node, event.kind) {
@@ -481,7 +487,7 @@ impl Dispatcher {
             read_count += wanted.len();
             let reads = wanted.iter().map(|(task, generation)| {
                 let read = bulk::get(client, &layout.task(task));
-                async { decode_task(client, layout, None, (task, *generation, read.await)).await }
+                async { decode_task(client, layout, None, task, *generation, read.await).await }
             });
             for ((task, generation), read) in wanted.iter().zip(join_all(reads).await) {
                 let Some(mut ready) = self.skip_rejection(read, task.as_str())? else {
@@ -489,7 +495,7 @@ impl Dispatcher {
                     continue;
                 };
                 // Programs rely on claiming a task again after they have released it once.
-                if let Some(ready) = ready.as_mut().filter(|it| it.head.scheduling.turn > 1) {
+                if let Some(ready) = ready.as_mut().filter(|ready| ready.head.scheduling.turn > 1) {
                     ready.delay_if_returned();
                 }
                 let has_limit = |ready: &Ready| ready.head.options.limit.is_some();
@@ -503,7 +509,9 @@ impl Dispatcher {
                     );
                 }
                 if !self.follows_results
-                    && ready.as_ref().is_some_and(|it| it.head.options.links.has_dependencies())
+                    && ready
+                        .as_ref()
+                        .is_some_and(|ready| ready.head.options.links.has_dependencies())
                 {
                     // The next pass sets the new watch, and lists the queue again.
                     self.watches.clear();
@@ -513,7 +521,8 @@ impl Dispatcher {
                 }
                 self.graph.on_task_read(
                     &mut self.backlog,
-                    (task, *generation),
+                    task,
+                    *generation,
                     ready,
                     Instant::now(),
                 );
@@ -528,9 +537,11 @@ impl Dispatcher {
             if steps.is_empty() {
                 break;
             }
-            let client = self.client.clone();
-            let layout = self.layout.clone();
-            let runner = StepRunner { client, layout, check: None };
+            let runner = StepRunner {
+                client: self.client.clone(),
+                layout: self.layout.clone(),
+                check: None,
+            };
             let mut runs = Vec::with_capacity(steps.len());
             for step in &steps {
                 runs.push(runner.run(step));
@@ -577,7 +588,7 @@ impl Dispatcher {
     /// later, the watch adds it again.
     fn begin_claim(&mut self, creator: &Creator, request: ClaimRequest, ready: &Ready) {
         self.backlog.remove(&ready.task);
-        let attempt = ClaimAttempt {
+        let pending = PendingClaim {
             client: self.client.clone(),
             layout: self.layout.clone(),
             batcher: self.batcher.clone(),
@@ -588,12 +599,14 @@ impl Dispatcher {
             in_transit: self.transits.begin(),
         };
         let task = ready.task.clone();
-        let outcome = attempt.start(creator, ready);
-        self.attempts.push(Box::pin(async move { (request, task, outcome.await) }));
+        let outcome = pending.start(creator, ready);
+        self.pending_claims
+            .push(Box::pin(async move { ClaimReply { request, task, outcome: outcome.await } }));
     }
 
     /// Handles the outcome of a claim by answering or requeueing its request.
-    fn on_claim_outcome(&mut self, (request, task, outcome): EndedAttempt) {
+    fn on_claim_outcome(&mut self, ended: ClaimReply) {
+        let ClaimReply { request, task, outcome } = ended;
         let reply = match outcome {
             Ok(ClaimOutcome::Claimed(claim)) => {
                 self.spread = (self.spread - 1).max(1);

@@ -141,7 +141,7 @@ impl ClaimPolicy {
         Some(local.throttle.is_failing(now)).filter(|failing| *failing != local.published_failing)
     }
 
-    pub(crate) fn mark_published(&mut self, worker: &str, failing: bool) {
+    pub(crate) fn on_published(&mut self, worker: &str, failing: bool) {
         if let Some(local) = self.local.get_mut(worker) {
             local.published_failing = failing;
         }

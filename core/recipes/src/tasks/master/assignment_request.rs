@@ -143,9 +143,11 @@ impl AssignmentRequests {
             return Choice::Pending;
         }
         let workers: Arc<[FreeWorker]> = free.iter().map(FreeWorker::from).collect();
-        let generation = ready.generation;
-        let answer = Decision::Pending;
-        let asked = OpenQuestion { generation, workers: Arc::clone(&workers), answer };
+        let asked = OpenQuestion {
+            generation: ready.generation,
+            workers: Arc::clone(&workers),
+            answer: Decision::Pending,
+        };
         self.asked.insert(ready.task.clone(), asked);
         Choice::Ask(Question {
             task: ready.task.clone(),
@@ -158,5 +160,10 @@ impl AssignmentRequests {
     }
 }
 
-/// The application's answer to a question: the task, and the ID of the chosen worker, if any.
-pub(crate) type Answer = (TaskId, Option<String>);
+/// The application's answer to a question.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    pub(crate) task: TaskId,
+    /// The chosen worker, or `None` if the task must wait.
+    pub(crate) worker: Option<String>,
+}

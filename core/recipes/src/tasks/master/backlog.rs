@@ -15,9 +15,9 @@ mod lane;
 mod lanes;
 mod limits;
 mod listed;
-mod marks;
 mod promotion;
 mod queue;
+mod read_progress;
 mod ready;
 mod ring;
 mod selection;
@@ -35,12 +35,12 @@ use self::blocked::BlockedRecords;
 pub(crate) use self::lanes::{AbilitySets, LaneId};
 use self::lanes::{LaneIndex, Lanes};
 use self::limits::LimitKeys;
-use self::listed::Listed;
+use self::listed::ListedTasks;
 pub(crate) use self::listed::PageRequest;
-pub(crate) use self::marks::ReadMarks;
-use self::marks::Rounds;
 use self::promotion::Age;
 pub(crate) use self::promotion::PROMOTION_INTERVAL;
+pub(crate) use self::read_progress::ReadProgress;
+use self::read_progress::Rounds;
 use self::ready::size;
 pub(crate) use self::ready::{Ready, decode_ready};
 use self::ring::Ring;
@@ -76,7 +76,7 @@ pub(crate) struct Backlog {
     generation: u32,
     unread: PackedMap<CompactId>,
     /// The unread tasks from a listing, unless they are kept in `unread`.
-    listed: Option<Listed>,
+    listed: Option<ListedTasks>,
     /// The tasks whose read was rejected, ordered by the time of the next try.
     rereads: PackedMap<(Moment, CompactId)>,
     rounds: Rounds,
@@ -207,7 +207,9 @@ impl Backlog {
     ) -> Result<(), Error> {
         let mut listing = Listing::ascending(layout.tasks(), FULL_PAGE);
         while let Some(tasks) = listing.next(client).await? {
-            tasks.into_iter().for_each(|task| self.insert_unread(task, Source::Listing));
+            for task in tasks {
+                self.insert_unread(task, Source::Listing);
+            }
             tokio::task::yield_now().await;
         }
         match listing.stat().czxid {
@@ -308,7 +310,8 @@ impl Backlog {
         }
         let Some(task) = self.finish_read(task, generation) else { return };
         // The tasks of a limit key start in order.
-        if ready.as_ref().is_some_and(|it| it.limit.is_some()) && self.overtakes_listing(task) {
+        if ready.as_ref().is_some_and(|ready| ready.limit.is_some()) && self.overtakes_listing(task)
+        {
             return self.insert_unread(task, Source::Listing);
         }
         let (Some(ready), Some(slot)) = (ready, self.slots.get_mut(task)) else {
@@ -320,7 +323,7 @@ impl Backlog {
             }
             self.listed.as_mut().and_then(|listed| listed.tasks.remove(task));
             let profile = self.profiles.acquire(&ready);
-            let mut metadata = Metadata::new(&ready, (generation, source), profile, now);
+            let mut metadata = Metadata::new(&ready, generation, source, profile, now);
             if let Some((version, expires)) = self.earlier_deadlines.remove(&task)
                 && version == ready.version
             {
@@ -380,7 +383,7 @@ impl Backlog {
     }
 
     /// Returns how far the tasks have been read.
-    pub(crate) fn read_marks(&mut self) -> ReadMarks {
+    pub(crate) fn read_progress(&mut self) -> ReadProgress {
         self.rounds.advance(self.generation)
     }
 

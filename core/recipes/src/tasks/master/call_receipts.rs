@@ -38,11 +38,11 @@ const MAX_IN_FLIGHT: usize = 16;
 #[derive(Debug)]
 pub(crate) struct ReceiptKeeper {
     pins: Pins,
-    state: Mutex<State>,
+    state: Mutex<KeeperState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct KeeperState {
     /// The tasks that have receipts.
     parents: BTreeMap<TaskId, Parent>,
     /// The parents that may have ended.
@@ -57,7 +57,7 @@ struct Parent {
     is_missing: bool,
 }
 
-impl State {
+impl KeeperState {
     fn track(&mut self, task: &TaskId) -> &mut Parent {
         if !self.parents.contains_key(task) {
             self.due.insert(task.clone());
@@ -71,7 +71,7 @@ impl ReceiptKeeper {
         ReceiptKeeper { pins, state: Mutex::default() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, KeeperState> {
         lock(&self.state)
     }
 
@@ -112,7 +112,7 @@ impl ReceiptKeeper {
             parents.iter().zip(stats).filter_map(|(parent, stat)| stat?.map(|_| parent)).collect();
         let mut state = self.state();
         records.retain(|record| {
-            let Some(parent) = parent_of(record).filter(|it| live.contains(it)) else {
+            let Some(parent) = parent_of(record).filter(|parent| live.contains(parent)) else {
                 return true;
             };
             state.track(&parent).kept.insert(record.task, record.stat.ctime);
@@ -143,7 +143,9 @@ impl ReceiptKeeper {
 
     async fn follow(&self, sweep: &RetentionSweep) -> Result<Infallible, Error> {
         let listing = Listing::ascending(sweep.layout.receipts(), FULL_PAGE);
-        listing.collect(&sweep.client).await?.iter().for_each(|task| self.track(task));
+        for task in &listing.collect(&sweep.client).await? {
+            self.track(task);
+        }
         loop {
             sleep(INTERVAL).await;
             let due = std::mem::take(&mut self.state().due);

@@ -55,14 +55,22 @@ pub(crate) struct Policy {
     pub(crate) max_count: Option<u64>,
 }
 
+/// A record that a watch event has reported.
+#[derive(Debug)]
+struct Written {
+    task: TaskId,
+    /// Whether the record was written again, which flags a result that has its own retention.
+    is_changed: bool,
+}
+
 /// Enforces a [`Policy`] during one connection of the leading master.
 #[derive(Debug)]
 pub(crate) struct Expiry {
     kind: RecordKind,
     policy: Policy,
     receipts: Option<Arc<ReceiptKeeper>>,
-    /// The records that were created or changed since the last step, and whether each was changed.
-    written: Mutex<Vec<(TaskId, bool)>>,
+    /// The records that were created or changed since the last step.
+    written: Mutex<Vec<Written>>,
 }
 
 impl Expiry {
@@ -75,14 +83,15 @@ impl Expiry {
         Expiry { receipts: Some(receipts), ..self }
     }
 
-    fn written(&self) -> MutexGuard<'_, Vec<(TaskId, bool)>> {
+    fn written(&self) -> MutexGuard<'_, Vec<Written>> {
         lock(&self.written)
     }
 
     /// Notes a watch event for the record of `task`.
     pub(crate) fn on_event(&self, task: &TaskId, kind: EventKind) {
         if matches!(kind, EventKind::Created | EventKind::DataChanged) {
-            self.written().push((task.clone(), kind == EventKind::DataChanged));
+            self.written()
+                .push(Written { task: task.clone(), is_changed: kind == EventKind::DataChanged });
         }
     }
 
@@ -105,7 +114,7 @@ impl Expiry {
         sweep: &RetentionSweep,
         failed: &FailedTasks,
     ) -> Result<Infallible, Error> {
-        let mut state = Progress::start(sweep, self.kind, self.policy, failed).await?;
+        let mut state = Sweeper::start(sweep, self.kind, self.policy, failed).await?;
         state.receipts = self.receipts.as_deref();
         loop {
             let written = std::mem::take(&mut *self.written());
@@ -116,7 +125,7 @@ impl Expiry {
 }
 
 /// The position of the walk and the search, and the index of the records of one kind.
-struct Progress<'a> {
+struct Sweeper<'a> {
     sweep: &'a RetentionSweep,
     kind: RecordKind,
     policy: Policy,
@@ -144,13 +153,13 @@ struct Progress<'a> {
     may_exceed_count: bool,
 }
 
-impl<'a> Progress<'a> {
+impl<'a> Sweeper<'a> {
     async fn start(
         sweep: &'a RetentionSweep,
         kind: RecordKind,
         policy: Policy,
         failed: &'a FailedTasks,
-    ) -> Result<Progress<'a>, Error> {
+    ) -> Result<Sweeper<'a>, Error> {
         let parent = kind.parent_path(&sweep.layout);
         let stat = sweep.client.exists(&parent).await?.unwrap_or_default();
         // The walk finds every result that is older than the queue's retention.
@@ -159,7 +168,7 @@ impl<'a> Progress<'a> {
             && policy
                 .age
                 .is_none_or(|age| stat.mtime.saturating_add(millis(age)) > now(&sweep.client));
-        Ok(Progress {
+        Ok(Sweeper {
             sweep,
             kind,
             policy,
@@ -178,13 +187,14 @@ impl<'a> Progress<'a> {
         })
     }
 
-    fn on_written(&mut self, written: Vec<(TaskId, bool)>) {
+    fn on_written(&mut self, written: Vec<Written>) {
         self.may_exceed_count |= !written.is_empty();
-        let is_relevant = |(task, is_changed): &&(TaskId, bool)| {
-            *is_changed || self.walk.has_passed(task.as_str())
-        };
-        for task in written.iter().filter(is_relevant).filter_map(|(task, _)| CompactId::of(task)) {
-            self.by_expiry.add((i64::MIN, task));
+        for Written { task, is_changed } in written {
+            if (is_changed || self.walk.has_passed(task.as_str()))
+                && let Some(task) = CompactId::of(&task)
+            {
+                self.by_expiry.add((i64::MIN, task));
+            }
         }
     }
 
@@ -351,7 +361,9 @@ impl<'a> Progress<'a> {
     /// A task has no pins from when it fails or is revived until its new record has been read. It
     /// can do so at any time, so a record only remains if it had no pin throughout these reads.
     async fn defer_pinned(&self, records: &mut Vec<Record>) -> Result<(), Error> {
-        records.iter().for_each(|record| self.pins.defer(self.kind, record.task, &record.stat));
+        for record in records.iter() {
+            self.pins.defer(self.kind, record.task, &record.stat);
+        }
         while !records.is_empty() {
             let missed = self.failed.missed();
             self.pins.catch_up().await;
@@ -407,6 +419,8 @@ fn pop_until(
     limit: usize,
 ) -> Vec<(i64, CompactId)> {
     let due: Vec<_> = index.keys().take_while(|(ms, _)| *ms <= until_ms).take(limit).collect();
-    due.iter().for_each(|_| _ = index.pop_first());
+    for _ in &due {
+        index.pop_first();
+    }
     due
 }

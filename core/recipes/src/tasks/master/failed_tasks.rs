@@ -28,11 +28,11 @@ const BATCH_LEN: usize = 32;
 #[derive(Debug)]
 pub(crate) struct FailedTasks {
     pins: Pins,
-    state: Mutex<State>,
+    state: Mutex<FailedTasksState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct FailedTasksState {
     is_listed: bool,
     /// The dead letters that were deleted during the listing, which may still include them.
     deleted_while_listing: Option<BTreeSet<CompactId>>,
@@ -43,7 +43,7 @@ struct State {
     missed: u64,
 }
 
-impl State {
+impl FailedTasksState {
     fn add(&mut self, task: CompactId) {
         self.last_number += 1;
         self.unread.insert(task, self.last_number);
@@ -59,7 +59,7 @@ impl FailedTasks {
         &self.pins
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, FailedTasksState> {
         lock(&self.state)
     }
 
@@ -71,7 +71,9 @@ impl FailedTasks {
             EventKind::Created => state.add(task),
             EventKind::Deleted => {
                 state.missed += u64::from(state.unread.remove(task).is_some() || !state.is_listed);
-                state.deleted_while_listing.iter_mut().for_each(|tasks| _ = tasks.insert(task));
+                if let Some(deleted) = &mut state.deleted_while_listing {
+                    deleted.insert(task);
+                }
                 self.pins.unpin_for_letter(task);
             }
             _ => {}
@@ -135,8 +137,10 @@ impl FailedTasks {
             let mut state = self.state();
             for task in tasks {
                 // If there is no such set, a concurrent call has completed the listing.
-                let is_new =
-                    state.deleted_while_listing.as_ref().is_some_and(|it| !it.contains(&task));
+                let is_new = state
+                    .deleted_while_listing
+                    .as_ref()
+                    .is_some_and(|deleted| !deleted.contains(&task));
                 if is_new && !state.unread.contains(task) {
                     state.add(task);
                 }

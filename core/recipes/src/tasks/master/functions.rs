@@ -24,8 +24,12 @@ impl FunctionControls {
     pub(crate) fn new(controls: Controls) -> FunctionControls {
         let mut functions = FunctionControls::default();
         for (name, control) in controls {
-            functions.limits.extend(control.counted_limit(&name).map(|it| (name.clone(), it)));
-            functions.paused.extend(control.is_paused().then_some(name));
+            functions
+                .limits
+                .extend(control.counted_limit(&name).map(|limit| (name.clone(), limit)));
+            if control.is_paused() {
+                functions.paused.insert(name);
+            }
         }
         functions
     }

@@ -33,7 +33,7 @@ const REJECTION_DELAY: Duration = Duration::from_secs(5);
 
 /// The way in which a dependent task uses its inputs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Role {
+enum DependentRole {
     /// The task is assigned once all inputs are done.
     Waits,
     /// The task has already been assigned, and only needs the inputs' results to be kept.
@@ -51,7 +51,7 @@ struct Dependent {
     outcomes: Box<[CompactId]>,
     /// The number of inputs that the task still waits for.
     pending: u32,
-    role: Role,
+    role: DependentRole,
     /// The time at which the last input was done, if `pending` is 0.
     ready_at: Moment,
 }
@@ -88,7 +88,8 @@ impl Graph {
     pub(crate) fn on_task_read(
         &mut self,
         backlog: &mut Backlog,
-        (task, generation): (&TaskId, u64),
+        task: &TaskId,
+        generation: u64,
         mut ready: Option<Ready>,
         now: Instant,
     ) {
@@ -103,7 +104,7 @@ impl Graph {
         if ready.is_none()
             && let Some(task) = CompactId::of(task).filter(|task| self.is_tracked(*task))
         {
-            self.mark_due(task);
+            self.set_due(task);
         }
         backlog.on_task_read(task, generation, ready, now);
     }
@@ -114,8 +115,12 @@ impl Graph {
             && let Some(task) = CompactId::of(task).filter(|task| !self.dependents.contains(*task))
         {
             // An input whose failure the task accepts may not be done, so it must be looked up.
-            let role = if links.outcomes().is_empty() { Role::Reads } else { Role::Waits };
-            self.insert(task, role, (links.outputs(), links), now.into());
+            let role = if links.outcomes().is_empty() {
+                DependentRole::Reads
+            } else {
+                DependentRole::Waits
+            };
+            self.insert(task, role, links.outputs(), links, now.into());
         }
     }
 
@@ -123,7 +128,7 @@ impl Graph {
     fn admit(&mut self, ready: &mut Ready, now: Moment) -> bool {
         let Some(task) = CompactId::of(&ready.task) else { return true };
         let is_ready = self.track(task, &ready.head, now);
-        if let Some(Dependent { role: Role::Waits, pending: 0, ready_at, .. }) =
+        if let Some(Dependent { role: DependentRole::Waits, pending: 0, ready_at, .. }) =
             self.dependents.get(task)
         {
             // The task's waiting time and its start deadline count from the last input.
@@ -141,19 +146,23 @@ impl Graph {
     /// Records the inputs of a waiting task, and returns `true` if it waits for none of them.
     pub(crate) fn track(&mut self, task: CompactId, head: &TaskHead, now: Moment) -> bool {
         let (role, inputs) = match head.awaited() {
-            awaited if head.options.links.forward().is_some() => (Role::Forwards, awaited),
-            awaited if awaited.is_empty() => (Role::Reads, head.options.links.outputs()),
-            awaited => (Role::Waits, awaited),
+            awaited if head.options.links.forward().is_some() => (DependentRole::Forwards, awaited),
+            awaited if awaited.is_empty() => (DependentRole::Reads, head.options.links.outputs()),
+            awaited => (DependentRole::Waits, awaited),
         };
-        if self.dependents.get(task).is_none_or(|it| it.role != role || *it.inputs != *inputs) {
+        if self
+            .dependents
+            .get(task)
+            .is_none_or(|known| known.role != role || *known.inputs != *inputs)
+        {
             self.remove(task);
-            self.insert(task, role, (inputs, &head.options.links), now);
+            self.insert(task, role, inputs, &head.options.links, now);
         }
         match self.dependents.get(task) {
-            Some(Dependent { role: Role::Reads, .. }) | None => true,
-            Some(Dependent { role: Role::Waits, pending, .. }) => *pending == 0,
+            Some(Dependent { role: DependentRole::Reads, .. }) | None => true,
+            Some(Dependent { role: DependentRole::Waits, pending, .. }) => *pending == 0,
             Some(_) => {
-                self.mark_due(task);
+                self.set_due(task);
                 false
             }
         }
@@ -162,8 +171,9 @@ impl Graph {
     fn insert(
         &mut self,
         task: CompactId,
-        role: Role,
-        (inputs, links): (Vec<CompactId>, &Links),
+        role: DependentRole,
+        inputs: Vec<CompactId>,
+        links: &Links,
         now: Moment,
     ) {
         if inputs.is_empty() {
@@ -173,7 +183,7 @@ impl Graph {
         let mut ready_at = Moment::EARLIEST;
         for &input in &inputs {
             let done_at = self.inputs.get(input).copied().unwrap_or_else(|| {
-                let done_at = if role == Role::Reads { now } else { Moment::NEVER };
+                let done_at = if role == DependentRole::Reads { now } else { Moment::NEVER };
                 self.inputs.insert(input, done_at);
                 self.pins.pin(input);
                 done_at
@@ -183,25 +193,30 @@ impl Graph {
             let done_at = failed_at.copied().unwrap_or(done_at);
             if done_at != Moment::NEVER {
                 ready_at = ready_at.max(done_at);
-            } else if role != Role::Reads {
+            } else if role != DependentRole::Reads {
                 pending += 1;
-                self.mark_due(input);
+                self.set_due(input);
             }
         }
         // A cycle through this task also passes through one of its inputs, which has inputs too.
         let may_close_cycle = self.inputs.contains(task)
             && inputs.iter().any(|input| *input == task || self.is_blocked(*input));
-        let outcomes = inputs.iter().copied().filter(|it| links.accepts_failure_of(*it)).collect();
+        let outcomes =
+            inputs.iter().copied().filter(|input| links.accepts_failure_of(*input)).collect();
         self.dependents
             .insert(task, Dependent { inputs: inputs.into(), outcomes, pending, role, ready_at });
         while may_close_cycle && let Some(culprit) = self.find_cycle(task) {
-            self.dependents.get_mut(culprit).into_iter().for_each(|it| it.role = Role::ClosesCycle);
-            self.mark_due(culprit);
+            if let Some(dependent) = self.dependents.get_mut(culprit) {
+                dependent.role = DependentRole::ClosesCycle;
+            }
+            self.set_due(culprit);
         }
     }
 
     fn remove(&mut self, task: CompactId) {
-        for input in self.dependents.remove(task).map(|it| it.inputs).unwrap_or_default() {
+        for input in
+            self.dependents.remove(task).map(|dependent| dependent.inputs).unwrap_or_default()
+        {
             self.edges.remove((input, task));
             if self.dependents_of(input).next().is_none() {
                 self.inputs.remove(input);
@@ -219,7 +234,9 @@ impl Graph {
 
     /// Returns `true` if `task` waits for an input, and is not about to fail because of a cycle.
     fn is_blocked(&self, task: CompactId) -> bool {
-        self.dependents.get(task).is_some_and(|it| it.pending > 0 && it.role != Role::ClosesCycle)
+        self.dependents.get(task).is_some_and(|dependent| {
+            dependent.pending > 0 && dependent.role != DependentRole::ClosesCycle
+        })
     }
 
     /// Searches for a cycle through `start`, and returns the task that must fail to break it.
@@ -229,13 +246,20 @@ impl Graph {
         let mut seen = BTreeSet::new();
         let mut stack = vec![(start, None)];
         while let Some((task, culprit)) = stack.pop() {
-            let forwards = self.dependents.get(task).is_some_and(|it| it.role == Role::Forwards);
+            let forwards = self
+                .dependents
+                .get(task)
+                .is_some_and(|dependent| dependent.role == DependentRole::Forwards);
             let culprit = culprit.or(forwards.then_some(task));
-            for dependent in self.dependents_of(task).filter(|it| self.is_blocked(*it)) {
+            for dependent in
+                self.dependents_of(task).filter(|dependent| self.is_blocked(*dependent))
+            {
                 if dependent == start {
                     return culprit.or(Some(start));
                 }
-                stack.extend(seen.insert(dependent).then_some((dependent, culprit)));
+                if seen.insert(dependent) {
+                    stack.push((dependent, culprit));
+                }
             }
         }
         None
@@ -249,7 +273,7 @@ impl Graph {
         self.is_awaited(task) || self.dependents.contains(task)
     }
 
-    fn mark_due(&mut self, task: CompactId) {
+    fn set_due(&mut self, task: CompactId) {
         if !self.in_flight.contains_key(&task) {
             self.due.add(task);
         }
@@ -279,7 +303,7 @@ impl Graph {
         }
         self.in_flight.entry(task).and_modify(|is_outdated| *is_outdated = true);
         if (kind == EventKind::Deleted || matches!(node, Dead(_))) && self.is_tracked(task) {
-            self.mark_due(task);
+            self.set_due(task);
         }
     }
 
@@ -305,14 +329,16 @@ impl Graph {
     fn clear_failure(&mut self, input: CompactId) {
         if self.failed.remove(input).is_some() {
             for task in self.accepting_failure_of(input) {
-                self.dependents.get_mut(task).into_iter().for_each(|it| it.pending += 1);
+                if let Some(dependent) = self.dependents.get_mut(task) {
+                    dependent.pending += 1;
+                }
             }
         }
     }
 
     fn accepting_failure_of(&self, input: CompactId) -> Vec<CompactId> {
-        let accepts = |it: &CompactId| {
-            self.dependents.get(*it).is_some_and(|it| it.accepts_failure_of(input))
+        let accepts = |task: &CompactId| {
+            self.dependents.get(*task).is_some_and(|dependent| dependent.accepts_failure_of(input))
         };
         self.dependents_of(input).filter(accepts).collect()
     }
@@ -320,14 +346,16 @@ impl Graph {
     /// Notes that `dependents` wait for one input less.
     fn count_input(&mut self, dependents: Vec<CompactId>, at: Moment) {
         for task in dependents {
-            let Some(dependent) = self.dependents.get_mut(task).filter(|it| it.pending > 0) else {
+            let Some(dependent) =
+                self.dependents.get_mut(task).filter(|dependent| dependent.pending > 0)
+            else {
                 continue;
             };
             dependent.pending -= 1;
             dependent.ready_at = dependent.ready_at.max(at);
             match (dependent.pending, dependent.role) {
-                (0, Role::Waits) => self.unblocked.push(task),
-                (0, _) => self.mark_due(task),
+                (0, DependentRole::Waits) => self.unblocked.push(task),
+                (0, _) => self.set_due(task),
                 _ => {}
             }
         }
@@ -343,14 +371,14 @@ impl Graph {
     ) -> Vec<Step> {
         for task in self.take_unblocked() {
             if let Some(ready) = backlog.unblock(task, now) {
-                self.on_task_read(backlog, (&task.expand(), ready.generation), Some(ready), now);
+                self.on_task_read(backlog, &task.expand(), ready.generation, Some(ready), now);
             }
         }
         while let Some((at, task)) = self.postponed.first_key()
             && at <= now.into()
         {
             self.postponed.pop_first();
-            self.mark_due(task);
+            self.set_due(task);
         }
         self.take_steps(|task| backlog.contains(task) || is_assigned(task))
     }
@@ -367,9 +395,13 @@ impl Graph {
             && let Some((task, ())) = self.due.pop_first()
         {
             let work = match self.dependents.get(task) {
-                Some(it) if it.role == Role::ClosesCycle => Work::BreakCycle(it.inputs[0]),
-                Some(it) if it.role == Role::Forwards && it.pending == 0 => {
-                    Work::Forward(it.inputs[0])
+                Some(dependent) if dependent.role == DependentRole::ClosesCycle => {
+                    Work::BreakCycle(dependent.inputs[0])
+                }
+                Some(dependent)
+                    if dependent.role == DependentRole::Forwards && dependent.pending == 0 =>
+                {
+                    Work::Forward(dependent.inputs[0])
                 }
                 _ if !self.is_tracked(task) || is_unfinished(&task.expand()) => continue,
                 _ => Work::LookUp,
@@ -414,10 +446,11 @@ impl Graph {
                     Ending::Dead => self.on_failed(task, now),
                     Ending::Missing | Ending::Unreadable => self.clear_failure(task),
                 }
-                let must_fail = |it: &Dependent| {
-                    it.pending > 0 && !(ending == Ending::Dead && it.accepts_failure_of(task))
+                let must_fail = |dependent: &Dependent| {
+                    dependent.pending > 0
+                        && !(ending == Ending::Dead && dependent.accepts_failure_of(task))
                 };
-                let fails = |it: &CompactId| self.dependents.get(*it).is_some_and(must_fail);
+                let fails = |id: &CompactId| self.dependents.get(*id).is_some_and(must_fail);
                 let dependents: Vec<_> = self.dependents_of(task).filter(fails).collect();
                 if self.is_awaited(task) && !dependents.is_empty() {
                     self.in_flight.insert(task, false);
@@ -440,6 +473,7 @@ impl Dependent {
 
     /// Returns `true` if the task is ready to be finished without a worker.
     fn is_due(&self) -> bool {
-        self.role == Role::ClosesCycle || (self.role == Role::Forwards && self.pending == 0)
+        self.role == DependentRole::ClosesCycle
+            || (self.role == DependentRole::Forwards && self.pending == 0)
     }
 }

@@ -64,6 +64,13 @@ pub(crate) enum TermEnd {
     Failed(Error),
 }
 
+/// The outcome of a request that has not ended the master's term.
+struct Classified<T> {
+    /// `None` if the request was rejected or the connection was lost.
+    value: Option<T>,
+    disconnected: bool,
+}
+
 /// The retention of results, dead letters and receipts.
 struct Expiries {
     results: Expiry,
@@ -112,11 +119,9 @@ impl LeaderLoop<'_> {
     }
 
     fn sweep(&self) -> RetentionSweep {
-        let client = self.client.clone();
-        let layout = self.layout.clone();
         RetentionSweep {
-            client,
-            layout,
+            client: self.client.clone(),
+            layout: self.layout.clone(),
             check: Some(self.leadership.check()),
             discards: Arc::default(),
         }
@@ -155,7 +160,6 @@ impl LeaderLoop<'_> {
     /// Scans the queue, then follows it until the connection is lost.
     async fn run_connection(
         &self,
-
         scheduler: &mut Scheduler,
         states: &mut watch::Receiver<SessionState>,
     ) -> Result<(), TermEnd> {
@@ -269,7 +273,7 @@ impl LeaderLoop<'_> {
                 },
                 Some(next) = in_flight.next() => replies.push(next),
                 Some(next) = fetches.next() => replies.push(next),
-                Some((task, worker)) = self.answers.next(), if !disconnected => {
+                Some(Answer { task, worker }) = self.answers.next(), if !disconnected => {
                     scheduler.on_answer(&task, worker);
                 }
                 reading = clock.next(scheduler.needs_clock()) => scheduler.follow_clock(&reading),
@@ -361,7 +365,8 @@ impl LeaderLoop<'_> {
     ) -> Result<bool, TermEnd> {
         match reply {
             Reply::Fetched(task, generation, outcome) => {
-                let (ready, disconnected) = self.classify_outcome(outcome, task.as_str())?;
+                let Classified { value: ready, disconnected } =
+                    self.classify_outcome(outcome, task.as_str())?;
                 match ready {
                     Some(ready) => scheduler.on_task_read(&task, generation, ready),
                     None => scheduler.on_read_rejected(&task, generation),
@@ -370,45 +375,48 @@ impl LeaderLoop<'_> {
             }
             Reply::PageFetched(request, outcome) => self.handle_page(scheduler, &request, outcome),
             Reply::Assigned { worker, ready, outcome } => {
-                self.handle_assigned(scheduler, (&worker, ready), outcome, out)
+                self.handle_assigned(scheduler, &worker, ready, outcome, out)
             }
             Reply::WindowsWritten { writes, outcome } => {
                 self.handle_windows_written(scheduler, writes, outcome)
             }
             Reply::ControlsRead(outcome) => {
-                let (controls, _) = self.classify_outcome(outcome, &self.layout.functions())?;
+                let controls = self.classify_outcome(outcome, &self.layout.functions())?.value;
                 // If the read has failed, a new scan reads the controls.
                 Ok(controls.map(|controls| scheduler.on_controls_read(controls)).is_none())
             }
             Reply::WorkerRead { worker, outcome } => {
-                let (head, disconnected) = self.classify_outcome(outcome, &worker)?;
+                let Classified { value: head, disconnected } =
+                    self.classify_outcome(outcome, &worker)?;
                 scheduler.on_worker_read(&worker, head.flatten(), out);
                 Ok(disconnected)
             }
             Reply::AssignmentRead { worker, task, outcome } => {
-                let (terms, disconnected) = self.classify_outcome(outcome, task.as_str())?;
+                let Classified { value: terms, disconnected } =
+                    self.classify_outcome(outcome, task.as_str())?;
                 if let Some(terms) = terms.flatten() {
                     scheduler.on_assignment_read(&worker, &task, terms);
                 }
                 Ok(disconnected)
             }
             Reply::StartsRead { worker, outcome } => {
-                let (found, disconnected) = self.classify_outcome(outcome, &worker)?;
+                let Classified { value: found, disconnected } =
+                    self.classify_outcome(outcome, &worker)?;
                 scheduler.on_starts_read(&worker, found, out);
                 Ok(disconnected)
             }
             Reply::StepRun { task, outcome } => {
-                let (finding, disconnected) =
+                let Classified { value: finding, disconnected } =
                     self.classify_outcome(outcome, task.expand().as_str())?;
                 scheduler.graph.on_step(task, finding, Instant::now());
                 Ok(disconnected)
             }
             Reply::DeadRead { task, outcome } => self.handle_dead_letter(scheduler, task, outcome),
             Reply::Reclaimed { worker, task, outcome } => {
-                self.handle_reclaimed(scheduler, (worker, task), outcome)
+                self.handle_reclaimed(scheduler, worker, task, outcome)
             }
             Reply::ProgressChecked { overdue, outcome } => {
-                let (checked, disconnected) =
+                let Classified { value: checked, disconnected } =
                     self.classify_outcome(outcome, overdue.task.as_str())?;
                 if checked.is_some() {
                     scheduler.on_progress_checked(overdue, out);
@@ -416,7 +424,8 @@ impl LeaderLoop<'_> {
                 Ok(disconnected)
             }
             Reply::Event(outcome) => {
-                let (event, disconnected) = self.classify_outcome(outcome, "")?;
+                let Classified { value: event, disconnected } =
+                    self.classify_outcome(outcome, "")?;
                 if let Some(event) = event.flatten() {
                     self.events.push(event);
                 }
@@ -429,7 +438,8 @@ impl LeaderLoop<'_> {
     fn handle_assigned(
         &self,
         scheduler: &mut Scheduler,
-        (worker, ready): (&str, Ready),
+        worker: &str,
+        ready: Ready,
         outcome: Result<(), Error>,
         out: &mut Vec<Action>,
     ) -> Result<bool, TermEnd> {
@@ -449,10 +459,12 @@ impl LeaderLoop<'_> {
     fn handle_reclaimed(
         &self,
         scheduler: &mut Scheduler,
-        (worker, task): (String, TaskId),
+        worker: String,
+        task: TaskId,
         outcome: Result<Reclaimed, Error>,
     ) -> Result<bool, TermEnd> {
-        let (reclaimed, disconnected) = self.classify_outcome(outcome, task.as_str())?;
+        let Classified { value: reclaimed, disconnected } =
+            self.classify_outcome(outcome, task.as_str())?;
         if matches!(reclaimed, Some(Reclaimed::Withdrawn)) {
             scheduler.on_withdrawn(&task);
         }
@@ -478,7 +490,8 @@ impl LeaderLoop<'_> {
         outcome: Result<(), Error>,
     ) -> Result<bool, TermEnd> {
         let failed_op = outcome.as_ref().err().and_then(Error::op_index);
-        let (written, disconnected) = self.classify_outcome(outcome, &self.layout.limits())?;
+        let Classified { value: written, disconnected } =
+            self.classify_outcome(outcome, &self.layout.limits())?;
         if written.is_none() && !disconnected {
             // The first operation checks the master's leadership.
             if let Some(at) = failed_op.filter(|at| (1..=writes.len()).contains(at)) {
@@ -496,7 +509,8 @@ impl LeaderLoop<'_> {
         task: TaskId,
         outcome: Result<Option<DeadHead>, Error>,
     ) -> Result<bool, TermEnd> {
-        let (letter, disconnected) = self.classify_outcome(outcome, task.as_str())?;
+        let Classified { value: letter, disconnected } =
+            self.classify_outcome(outcome, task.as_str())?;
         if let Some(letter) = letter.flatten() {
             scheduler.on_dead_letter_read(&task, &letter);
             self.events.push(MasterEvent::Dead { task, reason: letter.reason });
@@ -504,8 +518,7 @@ impl LeaderLoop<'_> {
         Ok(disconnected)
     }
 
-    /// Classifies the outcome of a request. Returns the request's value, if any, and a flag that is
-    /// `true` if the connection was lost.
+    /// Classifies the outcome of a request.
     ///
     /// Returns an error if the master's term has ended. Any other rejection only affects `subject`,
     /// so we log it and let the loop continue.
@@ -513,18 +526,18 @@ impl LeaderLoop<'_> {
         &self,
         outcome: Result<T, Error>,
         subject: &str,
-    ) -> Result<(Option<T>, bool), TermEnd> {
+    ) -> Result<Classified<T>, TermEnd> {
         let error = match outcome {
-            Ok(value) => return Ok((Some(value), false)),
+            Ok(value) => return Ok(Classified { value: Some(value), disconnected: false }),
             Err(error) => error,
         };
         match classify(&error) {
             ErrorClass::Session => Err(TermEnd::Failed(error)),
-            ErrorClass::Connection => Ok((None, true)),
+            ErrorClass::Connection => Ok(Classified { value: None, disconnected: true }),
             ErrorClass::Rejected if is_deposed(&error) => Err(deposed()),
             ErrorClass::Rejected => {
                 tracing::warn!(%error, subject, "the master skips a rejected request");
-                Ok((None, false))
+                Ok(Classified { value: None, disconnected: false })
             }
         }
     }

@@ -133,7 +133,9 @@ impl Limiter {
     fn free_slot(&mut self, key: &str) {
         match self.running.get_mut(key) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => _ = self.running.remove(key),
+            _ => {
+                self.running.remove(key);
+            }
         }
         self.changed.push(key.to_owned());
     }
@@ -147,7 +149,8 @@ impl Limiter {
     /// multi.
     pub(crate) fn acquire<'a>(
         &mut self,
-        (task, generation): (&TaskId, u64),
+        task: &TaskId,
+        generation: u64,
         worker: &str,
         limits: impl IntoIterator<Item = &'a Arc<KeyLimit>>,
         now: Instant,
@@ -158,15 +161,16 @@ impl Limiter {
         for limit in limits {
             let is_offer = limit.max_starts > 0;
             let write = if is_offer { self.windows.offer(limit, generation, now) } else { None };
-            let creates_window = write.as_ref().is_some_and(|it| it.kind == WriteKind::Create);
+            let creates_window =
+                write.as_ref().is_some_and(|write| write.kind == WriteKind::Create);
             let charge = Charge { limit: Arc::clone(limit), is_offer, creates_window };
-            self.charge((task, generation), worker, charge);
+            self.charge(task, generation, worker, charge);
             writes.extend(write);
         }
         writes
     }
 
-    fn charge(&mut self, (task, generation): (&TaskId, u64), worker: &str, charge: Charge) {
+    fn charge(&mut self, task: &TaskId, generation: u64, worker: &str, charge: Charge) {
         self.take_slot(&charge.limit.key);
         let entry = self.assigned.entry(task.clone());
         entry.or_insert_with(|| LimitedAssignment::new(worker, generation)).charges.push(charge);
@@ -183,12 +187,17 @@ impl Limiter {
     /// `is_offer` is `false` if its start must not be added to the key's window.
     pub(crate) fn adopt(
         &mut self,
-        (task, generation): (&TaskId, u64),
+        task: &TaskId,
+        generation: u64,
         worker: &str,
         limit: &Arc<KeyLimit>,
         is_offer: bool,
     ) {
-        if self.assigned.get(task).is_some_and(|it| it.keys().any(|key| *key == limit.key)) {
+        if self
+            .assigned
+            .get(task)
+            .is_some_and(|assignment| assignment.keys().any(|key| *key == limit.key))
+        {
             return;
         }
         let is_offer = is_offer && limit.max_starts > 0;
@@ -196,7 +205,7 @@ impl Limiter {
             self.windows.adopt_offer(limit);
         }
         let charge = Charge { limit: Arc::clone(limit), is_offer, creates_window: false };
-        self.charge((task, generation), worker, charge);
+        self.charge(task, generation, worker, charge);
     }
 
     /// Restores the windows after the assignments of a scan have been adopted. `before` is the
@@ -208,7 +217,8 @@ impl Limiter {
         // We have not seen whether these assignments were settled or cancelled.
         let gone = before.assigned.iter().filter(|(task, _)| !self.assigned.contains_key(*task));
         let ended = before.ended.values().filter(|ended| ended.holds_slot);
-        let assignments = gone.map(|(_, it)| it).chain(ended.map(|ended| &ended.assignment));
+        let assignments =
+            gone.map(|(_, assignment)| assignment).chain(ended.map(|ended| &ended.assignment));
         let keys: Vec<&String> = assignments.flat_map(LimitedAssignment::keys).collect();
         for key in keys.into_iter().chain(before.unreported.iter().map(|(_, key)| key)) {
             self.hold_until_reported(key, now);
@@ -219,7 +229,8 @@ impl Limiter {
     /// a key's window exists, if the rejection has shown that.
     pub(crate) fn cancel(
         &mut self,
-        (task, generation): (&TaskId, u64),
+        task: &TaskId,
+        generation: u64,
         has_window: impl Fn(&str) -> Option<bool>,
         now: Instant,
     ) {
@@ -244,7 +255,9 @@ impl Limiter {
     }
 
     pub(crate) fn on_started(&mut self, task: &TaskId, now: Instant) {
-        for charge in self.assigned.get_mut(task).into_iter().flat_map(|it| &mut it.charges) {
+        for charge in
+            self.assigned.get_mut(task).into_iter().flat_map(|assignment| &mut assignment.charges)
+        {
             if std::mem::take(&mut charge.is_offer) {
                 self.windows.confirm(&charge.limit, now);
             }
@@ -252,7 +265,7 @@ impl Limiter {
     }
 
     /// Notes that the master is about to reclaim a task whose handler may be running.
-    pub(crate) fn mark_revoked(&mut self, task: &TaskId) {
+    pub(crate) fn on_revoked(&mut self, task: &TaskId) {
         if let Some(assignment) = self.assigned.get_mut(task) {
             assignment.is_revoked = true;
         }
@@ -267,11 +280,15 @@ impl Limiter {
     /// Ends an assignment, but keeps its slot until we know that its handler has returned.
     fn end(&mut self, task: &TaskId, now: Instant) {
         let Some(assignment) = self.assigned.remove(task) else { return };
-        assignment.offers().for_each(|limit| self.windows.confirm(limit, now));
+        for limit in assignment.offers() {
+            self.windows.confirm(limit, now);
+        }
         self.endings.push_back((now, task.clone()));
         let ended =
             EndedAssignment { assignment, at: now, holds_slot: true, may_be_cancelled: false };
-        if let Some(earlier) = self.ended.insert(task.clone(), ended).filter(|it| it.holds_slot) {
+        if let Some(earlier) =
+            self.ended.insert(task.clone(), ended).filter(|earlier| earlier.holds_slot)
+        {
             let keys = earlier.assignment.keys();
             self.unreported.extend(keys.map(|key| (now + REPORT_DELAY, key.clone())));
         }
@@ -288,12 +305,16 @@ impl Limiter {
 
     /// Keeps a retry from freeing the slot of a task whose handler may still be running.
     pub(crate) fn on_dead_letter(&mut self, task: &TaskId) {
-        self.ended.get_mut(task).into_iter().for_each(|ended| ended.may_be_cancelled = true);
+        if let Some(ended) = self.ended.get_mut(task) {
+            ended.may_be_cancelled = true;
+        }
     }
 
     /// Frees the slot of a task whose dead letter shows that its handler has ended.
     pub(crate) fn on_handler_ended(&mut self, task: &TaskId) {
-        self.ended.get_mut(task).into_iter().for_each(|ended| ended.may_be_cancelled = false);
+        if let Some(ended) = self.ended.get_mut(task) {
+            ended.may_be_cancelled = false;
+        }
         self.on_returned(task);
     }
 
@@ -304,7 +325,9 @@ impl Limiter {
             && std::mem::take(&mut ended.holds_slot)
         {
             let keys: Vec<_> = ended.assignment.keys().cloned().collect();
-            keys.iter().for_each(|key| self.free_slot(key));
+            for key in &keys {
+                self.free_slot(key);
+            }
         }
     }
 
@@ -315,7 +338,9 @@ impl Limiter {
                 self.ended.remove(task)
         {
             if holds_slot {
-                assignment.keys().for_each(|key| self.free_slot(key));
+                for key in assignment.keys() {
+                    self.free_slot(key);
+                }
             }
             for limit in assignment.offers() {
                 self.windows.refund(limit, at, now);
@@ -330,7 +355,9 @@ impl Limiter {
             self.free_slot(&key);
         }
         if !keys.is_empty() {
-            keys.iter().for_each(|key| self.take_slot(key));
+            for key in keys {
+                self.take_slot(key);
+            }
             self.lingering.insert(worker.to_owned(), keys.to_vec());
         }
     }
@@ -344,7 +371,9 @@ impl Limiter {
 
     /// Schedules another try of writes from `tick` that were not applied.
     pub(crate) fn repeat_writes(&mut self, writes: &[WindowWrite], now: Instant) {
-        writes.iter().for_each(|write| self.windows.repeat(&write.record, now));
+        for write in writes {
+            self.windows.repeat(&write.record, now);
+        }
     }
 
     /// Releases the slots and starts that have expired, and returns the writes that are due.
@@ -354,7 +383,9 @@ impl Limiter {
             if self.ended.get(&task).is_some_and(|ended| ended.at == at)
                 && let Some(ended) = self.ended.remove(&task).filter(|ended| ended.holds_slot)
             {
-                ended.assignment.keys().for_each(|key| self.free_slot(key));
+                for key in ended.assignment.keys() {
+                    self.free_slot(key);
+                }
             }
         }
         while let Some((_, key)) = self.unreported.pop_front_if(|(until, _)| *until <= now) {

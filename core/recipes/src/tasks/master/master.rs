@@ -192,7 +192,7 @@ impl Master {
     /// again. If the task is no longer waiting or this master has lost leadership, the answer is
     /// ignored.
     pub fn assign(&self, task: TaskId, worker: Option<String>) {
-        self.answers.push((task, worker));
+        self.answers.push(Answer { task, worker });
     }
 
     /// Sets whether the master omits `Assigned` and `Completed`, which it reports for every task.

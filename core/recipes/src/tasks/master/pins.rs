@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::base::packed_map::PackedMap;
 use crate::tasks::layout::RecordKind;
-use crate::tasks::master::backlog::ReadMarks;
+use crate::tasks::master::backlog::ReadProgress;
 use crate::tasks::record::compact::CompactId;
 
 /// The interval at which retention checks whether the master has caught up. It sends no request.
@@ -19,10 +19,10 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_millis(20);
 /// The pinned records of a queue. A master's graph and its view of the dead letters write them, and
 /// its retention reads them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pins(Arc<Mutex<State>>);
+pub(crate) struct Pins(Arc<Mutex<PinState>>);
 
 #[derive(Debug, Default)]
-struct State {
+struct PinState {
     /// The inputs of the unfinished tasks.
     pinned: PackedMap<CompactId>,
     /// The czxid and the inputs of each dead letter that has inputs.
@@ -31,7 +31,7 @@ struct State {
     needed_by: PackedMap<(CompactId, CompactId)>,
     /// The deferred records of each [`RecordKind`].
     deferred: [Deferred; 2],
-    marks: ReadMarks,
+    read_progress: ReadProgress,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ struct Deferred {
     released: Vec<(i64, CompactId)>,
 }
 
-impl State {
+impl PinState {
     fn release(&mut self, task: CompactId) {
         for Deferred { overdue, released } in &mut self.deferred {
             released.extend(overdue.remove(task).map(|created_ms| (created_ms, task)));
@@ -70,14 +70,14 @@ impl State {
             if inputs.contains(&input) {
                 return true;
             }
-            pending.extend(inputs.iter().filter(|it| seen.insert(**it)));
+            pending.extend(inputs.iter().filter(|input| seen.insert(**input)));
         }
         false
     }
 }
 
 impl Pins {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, PinState> {
         lock(&self.0)
     }
 
@@ -96,7 +96,9 @@ impl Pins {
         self.unpin_for_letter(task);
         if !inputs.is_empty() {
             let mut state = self.state();
-            inputs.iter().for_each(|input| state.needed_by.add((*input, task)));
+            for input in &inputs {
+                state.needed_by.add((*input, task));
+            }
             state.letters.insert(task, (czxid, inputs.into()));
         }
     }
@@ -110,14 +112,14 @@ impl Pins {
     }
 
     /// Publishes how far the master has read the waiting tasks.
-    pub(crate) fn set_marks(&self, marks: ReadMarks) {
-        self.state().marks = marks;
+    pub(crate) fn set_read_progress(&self, read_progress: ReadProgress) {
+        self.state().read_progress = read_progress;
     }
 
     /// Waits until the master has read all tasks that it knows of now, and has pinned their inputs.
     pub(crate) async fn catch_up(&self) {
-        let before = self.state().marks;
-        while !self.state().marks.has_read(before) {
+        let before = self.state().read_progress;
+        while !self.state().read_progress.has_read(before) {
             sleep(CATCH_UP_INTERVAL).await;
         }
     }

@@ -227,8 +227,9 @@ impl<'a> Requests<'a> {
             None => Either::Right(bulk::get_estimated(client, &layout.task(&task), bytes)),
         };
         async move {
-            let read = (&task, generation, pending.await);
-            let mut outcome = decode_task(client, layout, Some(check), read).await;
+            let read = pending.await;
+            let mut outcome =
+                decode_task(client, layout, Some(check), &task, generation, read).await;
             if let Ok(Some(ready)) = &mut outcome {
                 prepare_for_assignment(client, ready, *max_attempts);
             }
@@ -506,7 +507,9 @@ pub(crate) async fn decode_task(
     client: &Client,
     layout: &Layout,
     check: Option<&MultiOp>,
-    (task, generation, read): (&TaskId, u64, Result<(Bytes, Stat), Error>),
+    task: &TaskId,
+    generation: u64,
+    read: Result<(Bytes, Stat), Error>,
 ) -> Result<Option<Ready>, Error> {
     let Some((data, stat)) = none_if_missing(read)? else { return Ok(None) };
     let reason = match decode_ready(client, task, generation, &data, &stat) {

@@ -20,11 +20,11 @@ use tokio::time::Instant;
 
 pub(crate) use self::action::{Action, AssignFailure};
 use self::owners::Owners;
-pub(crate) use self::scan::{FoundAssignment, Scan};
+pub(crate) use self::scan::{FoundAssignment, ListedAssignment, QueueSnapshot};
 use crate::tasks::layout::QueueNode;
 use crate::tasks::master::assignment_request::AssignmentRequests;
 use crate::tasks::master::backlog::unknown::UnknownFunctions;
-use crate::tasks::master::backlog::{Backlog, ReadMarks, Ready, Selection};
+use crate::tasks::master::backlog::{Backlog, ReadProgress, Ready, Selection};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::functions::FunctionControls;
 use crate::tasks::master::graph::Graph;
@@ -66,7 +66,7 @@ pub(crate) struct Scheduler {
     disconnected_at: Option<Instant>,
     /// The tasks that must be read before any is assigned, and the deadline for reading them. This
     /// is `None` while the queue is paused or has no workers.
-    ranking: Option<(ReadMarks, Instant)>,
+    ranking: Option<(ReadProgress, Instant)>,
     /// The time at which to plan again, if a time limit holds back a task.
     replan_at: Option<Instant>,
     is_paused: bool,
@@ -147,7 +147,9 @@ impl Scheduler {
     pub(crate) fn tick(&mut self, out: &mut Vec<Action>) {
         out.extend(self.backlog.tick(self.now).into_iter().map(Action::Expire));
         let writes = self.limiter.tick(self.now);
-        out.extend(writes.chunks(WINDOWS_PER_WRITE).map(|it| Action::WriteWindows(it.to_vec())));
+        out.extend(
+            writes.chunks(WINDOWS_PER_WRITE).map(|chunk| Action::WriteWindows(chunk.to_vec())),
+        );
         for overdue in self.deadlines.tick(self.now) {
             if self.deadlines.missed_heartbeat(&overdue.task) {
                 out.push(Action::CheckProgress(overdue));
@@ -177,7 +179,7 @@ impl Scheduler {
     }
 
     fn revoke(&mut self, overdue: Overdue, out: &mut Vec<Action>) {
-        self.limiter.mark_revoked(&overdue.task);
+        self.limiter.on_revoked(&overdue.task);
         out.push(Action::ReclaimOverdue(overdue));
     }
 
@@ -247,10 +249,10 @@ impl Scheduler {
         self.owners.insert(task, worker);
     }
 
-    fn mark_orphaned(&mut self, worker: String, task: TaskId, out: &mut Vec<Action>) {
+    fn add_orphan(&mut self, worker: String, task: TaskId, out: &mut Vec<Action>) {
         self.owners.remove(&task);
         self.deadlines.remove(&task);
-        self.limiter.mark_revoked(&task);
+        self.limiter.on_revoked(&task);
         if self.orphans.insert((worker.clone(), task.clone())) {
             out.push(Action::Reclaim { worker, task });
         }
@@ -331,7 +333,7 @@ impl Scheduler {
             if self.backlog.contains(task) {
                 drop(self.owners.remove(task))
             } else {
-                self.owners.mark_former(task)
+                self.owners.set_former(task)
             }
         }
     }
@@ -339,7 +341,7 @@ impl Scheduler {
     fn on_assignment_created(&mut self, worker: String, task: TaskId, out: &mut Vec<Action>) {
         let Some(state) = self.workers.states.get(&worker) else {
             // The task was assigned manually, or claimed by a worker that has since left.
-            self.mark_orphaned(worker, task, out);
+            self.add_orphan(worker, task, out);
             return;
         };
         let terms = state.pending.get(&task).cloned();
@@ -378,7 +380,7 @@ impl Scheduler {
     /// Counts an assignment that this scheduler did not send against its limits.
     fn adopt(&mut self, task: &TaskId, worker: &str, terms: &AssignmentTerms, is_offer: bool) {
         for limit in terms.key_limit.iter().chain(self.functions.limit(&terms.function)) {
-            self.limiter.adopt((task, 0), worker, limit, is_offer);
+            self.limiter.adopt(task, 0, worker, limit, is_offer);
         }
     }
 
@@ -391,7 +393,7 @@ impl Scheduler {
             for (task, function) in &state.functions {
                 let Some(limit) = self.functions.limit(function) else { continue };
                 let generation = state.pending.get(task).map_or(0, |terms| terms.generation);
-                self.limiter.adopt((task, generation), worker, limit, false);
+                self.limiter.adopt(task, generation, worker, limit, false);
             }
         }
     }
@@ -409,7 +411,9 @@ impl Scheduler {
             self.limiter.on_started(task, self.now);
         }
         if let Some(state) = self.workers.states.get_mut(worker) {
-            started.iter().for_each(|task| state.downloads.remove(task));
+            for task in &started {
+                state.downloads.remove(task);
+            }
         }
         overdue.retain(|task| self.is_owner(worker, task));
         if !overdue.is_empty() {
@@ -444,7 +448,7 @@ impl Scheduler {
             return;
         }
         for task in tasks {
-            self.mark_orphaned(worker.clone(), task, out);
+            self.add_orphan(worker.clone(), task, out);
         }
     }
 
@@ -498,7 +502,7 @@ impl Scheduler {
                 self.on_withdrawn(task);
             }
         }
-        self.graph.on_task_read(&mut self.backlog, (task, generation), ready, self.now);
+        self.graph.on_task_read(&mut self.backlog, task, generation, ready, self.now);
     }
 
     /// Handles a new dead letter.
@@ -553,7 +557,8 @@ impl Scheduler {
             }
             Some(failure) => {
                 self.limiter.cancel(
-                    (&ready.task, ready.generation),
+                    &ready.task,
+                    ready.generation,
                     |key| failure.has_window(key),
                     self.now,
                 );

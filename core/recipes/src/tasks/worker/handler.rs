@@ -91,8 +91,8 @@ impl Worker {
                         starts.push(async move { started.await.ok().map(|()| slot) });
                     }
                     Some(WorkerEvent::Revoked { token, .. }) => {
-                        let lost = running.values().filter(|it| it.slot.assignment.token == token);
-                        lost.for_each(|entry| entry.abort.abort());
+                        let lost = running.values().filter(|entry| entry.slot.assignment.token == token);
+                        for entry in lost { entry.abort.abort(); }
                     }
                     Some(_) => {}
                 },

@@ -69,7 +69,9 @@ impl HeldTasks {
 
     /// Tells the application about `settlement` if it is a failure.
     pub(crate) fn announce_failure(&self, held_task: &HeldTask, settlement: &Settlement) {
-        if let (Settlement::Failed(failure), Some(failures)) = (settlement, self.failures.get()) {
+        if let Settlement::Failed(failure) = settlement
+            && let Some(failures) = self.failures.get()
+        {
             let task = held_task.task.clone();
             let attempt = held_task.head.attempt;
             let reason = failure.reason.clone();

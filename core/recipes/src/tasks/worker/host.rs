@@ -76,7 +76,7 @@ impl HostHandle {
         self.held_tasks.update(TaskTable::on_host_response);
     }
 
-    /// Marks the task with this fencing token as begun, and returns its details. Call this just
+    /// Begins the task with this fencing token, and returns its details. Call this just
     /// before the handler.
     ///
     /// Returns `None` if the worker has lost the task or has taken it back. The handler must not

@@ -60,7 +60,8 @@ impl HostHandle {
             },
             HandlerOutcome::Failed { failure, trace, error_type, delay } => {
                 let delay = delay.filter(|_| failure.retryable);
-                let delay_ms = delay.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+                let delay_ms =
+                    delay.map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
                 let failure = AttemptFailure { trace, error_type, delay_ms, ..failure.into() };
                 self.settle(held, Settlement::Failed(failure)).await
             }

@@ -130,7 +130,9 @@ mod tests {
     }
 
     fn depth_after(mut prefetch: Prefetch, finished: u32, took: Duration, slots: u32) -> u32 {
-        (0..finished).for_each(|_| prefetch.record_finished(took, FULL, slots));
+        for _ in 0..finished {
+            prefetch.record_finished(took, FULL, slots);
+        }
         prefetch.tick(slots, 0, false);
         let depth = prefetch.depth();
         prefetch.tick(slots, 0, false);
@@ -150,8 +152,12 @@ mod tests {
         for (held, expected) in [(FULL, [0, 0, 16, 16, 32]), (1, [0; 5])] {
             let mut prefetch = prefetch();
             let depths = [(); 5].map(|()| {
-                (0..7).for_each(|_| prefetch.record_finished(MS, held, 3));
-                (0..2).for_each(|_| prefetch.tick(3, 0, true));
+                for _ in 0..7 {
+                    prefetch.record_finished(MS, held, 3);
+                }
+                for _ in 0..2 {
+                    prefetch.tick(3, 0, true);
+                }
                 prefetch.depth()
             });
             assert_eq!(depths, expected);
@@ -161,7 +167,9 @@ mod tests {
     #[test]
     fn slots_with_long_tasks_do_not_count() {
         let mut prefetch = prefetch();
-        (0..400).for_each(|_| prefetch.record_finished(5 * MS, FULL, 100));
+        for _ in 0..400 {
+            prefetch.record_finished(5 * MS, FULL, 100);
+        }
         prefetch.tick(100, 99, false);
         assert_eq!(prefetch.depth(), 8);
     }

@@ -33,9 +33,9 @@ pub(super) enum OnRejection {
 /// The sender of a settlement's outcome.
 pub(super) type Reply = oneshot::Sender<Result<(), Error>>;
 
-/// A settlement of a task that the table has marked as being settled.
+/// A settlement of a task that the table has begun to settle.
 #[derive(Debug)]
-pub(super) struct Request {
+pub(super) struct SettlementRequest {
     pub(super) held_task: Arc<HeldTask>,
     /// The session in which the worker received the task.
     pub(super) client: Client,
@@ -46,10 +46,10 @@ pub(super) struct Request {
 
 /// The settlements that the settler has not taken yet.
 #[derive(Debug, Default)]
-struct Outbox(Mutex<Vec<Request>>);
+struct Outbox(Mutex<Vec<SettlementRequest>>);
 
 impl Outbox {
-    fn lock(&self) -> MutexGuard<'_, Vec<Request>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<SettlementRequest>> {
         lock(&self.0)
     }
 }
@@ -63,7 +63,7 @@ pub(super) struct Settlements {
 
 impl Settlements {
     /// Adds a settlement, which waits for the next call to [`Settlements::flush`].
-    pub(super) fn push(&self, request: Request) {
+    pub(super) fn push(&self, request: SettlementRequest) {
         self.outbox.lock().push(request);
     }
 
@@ -75,15 +75,13 @@ impl Settlements {
         }
     }
 
-    /// Returns tasks to the queue that the table has marked as being settled.
+    /// Returns tasks to the queue that the table has begun to settle.
     pub(super) fn give_back(&self, tasks: Vec<(Arc<HeldTask>, Client)>) {
-        let settlement = Settlement::Returned;
-        let on_rejection = OnRejection::Keep;
-        self.outbox.lock().extend(tasks.into_iter().map(|(held_task, client)| Request {
+        self.outbox.lock().extend(tasks.into_iter().map(|(held_task, client)| SettlementRequest {
             held_task,
             client,
-            settlement: settlement.clone(),
-            on_rejection,
+            settlement: Settlement::Returned,
+            on_rejection: OnRejection::Keep,
             reply: None,
         }));
         self.flush();
@@ -126,7 +124,7 @@ impl Settler {
                     Ok(()) => self.finish_batch(requests),
                     Err(error) => {
                         // A rejection does not say which of the settlements would succeed alone.
-                        let doubt = Some(error).filter(|it| classify(it) != ErrorClass::Rejected);
+                        let doubt = Some(error).filter(|error| classify(error) != ErrorClass::Rejected);
                         let again = |request| self.settle_alone(request, doubt.clone());
                         singles.extend(requests.into_iter().map(again));
                     }
@@ -137,8 +135,8 @@ impl Settler {
         }
     }
 
-    fn finish_batch(&self, requests: Vec<Request>) {
-        for Request { held_task, settlement, .. } in &requests {
+    fn finish_batch(&self, requests: Vec<SettlementRequest>) {
+        for SettlementRequest { held_task, settlement, .. } in &requests {
             // A task with inputs is likely to be an input itself.
             if let Settlement::Done(result) = settlement
                 && held_task.has_placeholders()
@@ -147,15 +145,19 @@ impl Settler {
             }
         }
         self.held_tasks.update(|table| {
-            requests.iter().for_each(|request| table.finish_settlement(&request.held_task, false));
+            for request in &requests {
+                table.finish_settlement(&request.held_task, false);
+            }
         });
         // The callers may have stopped waiting.
-        requests.into_iter().filter_map(|it| it.reply).for_each(|reply| drop(reply.send(Ok(()))));
+        for reply in requests.into_iter().filter_map(|request| request.reply) {
+            drop(reply.send(Ok(())));
+        }
     }
 
     /// Settles one task. `doubt` is the error of a batch that may already have done so.
-    async fn settle_alone(&self, request: Request, doubt: Option<Error>) {
-        let Request { held_task, client, settlement, on_rejection, reply } = request;
+    async fn settle_alone(&self, request: SettlementRequest, doubt: Option<Error>) {
+        let SettlementRequest { held_task, client, settlement, on_rejection, reply } = request;
         let outcome = self.settle(&held_task, &client, &settlement, doubt).await;
         let mut rejection = outcome.clone().err().filter(is_rejection);
         if on_rejection == OnRejection::Fail
@@ -228,7 +230,10 @@ impl Settler {
 }
 
 /// Adds a settlement to a batch, or returns it if it needs a future of its own.
-fn add_to_batch(batches: &mut Batches<Request>, request: Request) -> Option<Request> {
+fn add_to_batch(
+    batches: &mut Batches<SettlementRequest>,
+    request: SettlementRequest,
+) -> Option<SettlementRequest> {
     let client = request.client.clone();
     match request.held_task.batch_ops(&client, &request.settlement) {
         Some(ops) => batches.push(&client, ops, request),

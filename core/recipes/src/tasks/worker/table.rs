@@ -27,6 +27,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 pub use self::handover::Handover;
+pub(crate) use self::interruption::StoppedTask;
 use self::replies::Replies;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::tasks::model::offers::OFFER_TIMEOUT;
@@ -60,7 +61,7 @@ enum Stage {
 
 /// How far the results that a task receives from other tasks have been read.
 #[derive(Debug)]
-enum Inputs {
+enum InputState {
     Unread,
     Reading,
     /// The handler can run. If the task has inputs, this is the payload with their results.
@@ -71,7 +72,7 @@ enum Inputs {
 struct Entry {
     held_task: Arc<HeldTask>,
     client: Client,
-    inputs: Inputs,
+    inputs: InputState,
     stage: Stage,
     /// The time at which the entry reached its stage.
     since: Instant,
@@ -103,11 +104,15 @@ impl Entry {
 
     fn assignment(&self) -> Assignment {
         let HeldTask { task, head, payload, czxid, .. } = &*self.held_task;
-        let payload = if let Inputs::Ready(Some(it)) = &self.inputs { it } else { payload };
-        let task = task.clone();
-        let payload = payload.clone();
-        let name = head.options.needs.function();
-        Assignment { task, payload, attempt: head.attempt, token: *czxid, name: name.to_owned() }
+        let payload =
+            if let InputState::Ready(Some(resolved)) = &self.inputs { resolved } else { payload };
+        Assignment {
+            task: task.clone(),
+            payload: payload.clone(),
+            attempt: head.attempt,
+            token: *czxid,
+            name: head.options.needs.function().to_owned(),
+        }
     }
 }
 
@@ -192,10 +197,12 @@ impl TaskTable {
         self.slots.usable(0).saturating_add(self.queue_length())
     }
 
-    /// Stops prefetching, and marks the prefetched offers for return to the queue.
+    /// Stops prefetching, and flags the prefetched offers for return to the queue.
     pub(crate) fn stop_prefetching(&mut self) {
         if self.prefetch.depth() > 0 {
-            self.waiting.clone().iter().for_each(|(_, task)| self.refuse(task));
+            for (_, task) in &self.waiting.clone() {
+                self.refuse(task);
+            }
         }
         self.prefetch.reset();
     }
@@ -273,7 +280,7 @@ impl TaskTable {
     }
 
     /// Sets the `alone` flag of a task, which its settlement then stores.
-    pub(crate) fn mark_alone(&mut self, task: &TaskId, token: Option<i64>) {
+    pub(crate) fn set_alone(&mut self, task: &TaskId, token: Option<i64>) {
         if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.is_open(token)) {
             Arc::make_mut(&mut entry.held_task).head.scheduling.alone = true;
         }
@@ -307,14 +314,22 @@ impl TaskTable {
                 self.waiting.remove(&key);
                 entry.slot_since = entry.since;
             }
-            Stage::Ready => _ = self.ready.remove(&key),
+            Stage::Ready => {
+                self.ready.remove(&key);
+            }
             // If the stage still has a sender, dropping it makes `begin` fail.
-            Stage::Starting(_) => _ = self.starting.remove(&key),
+            Stage::Starting(_) => {
+                self.starting.remove(&key);
+            }
             _ => {}
         }
         match entry.stage {
-            Stage::Starting(_) => _ = self.starting.insert(key),
-            Stage::Ready => _ = self.ready.insert(key),
+            Stage::Starting(_) => {
+                self.starting.insert(key);
+            }
+            Stage::Ready => {
+                self.ready.insert(key);
+            }
             _ => {}
         }
         Some(entry)
@@ -329,7 +344,7 @@ impl TaskTable {
         match entry.stage {
             Stage::Running | Stage::Interrupted(_) => return,
             Stage::Starting(_) | Stage::Resolving(_) | Stage::Ready => {
-                self.slots.free(&entry.key())
+                self.slots.free(&entry.key());
             }
             Stage::Waiting | Stage::Offered | Stage::Handed | Stage::Refused => {}
         }
@@ -345,15 +360,13 @@ impl TaskTable {
         }
         let revoked = self.remove(&task);
         let inputs =
-            if held_task.has_placeholders() { Inputs::Unread } else { Inputs::Ready(None) };
-        let held_task = Arc::new(held_task);
-        let stage = Stage::Waiting;
+            if held_task.has_placeholders() { InputState::Unread } else { InputState::Ready(None) };
         let since = Instant::now();
         let entry = Entry {
-            held_task,
+            held_task: Arc::new(held_task),
             client,
             inputs,
-            stage,
+            stage: Stage::Waiting,
             since,
             slot_since: since,
             is_recorded: false,
@@ -416,7 +429,7 @@ impl TaskTable {
         token.map(|token| (token, task.clone())).or_else(|| self.slots.find(task))
     }
 
-    /// Frees a slot. If the task in it is not running yet, it is marked for return to the queue.
+    /// Frees a slot. If the task in it is not running yet, it is flagged for return to the queue.
     pub(crate) fn free_slot(&mut self, task: &TaskId, token: Option<i64>) {
         let Some(key) = self.slot_key(task, token) else { return };
         if self.entries.get(task).is_some_and(|entry| entry.is_open(Some(key.0))) {
@@ -426,7 +439,7 @@ impl TaskTable {
         self.slots.free(&key);
     }
 
-    /// Marks a task as being settled and returns it. Returns `None` if the task is not held, does
+    /// Begins to settle a task and returns it. Returns `None` if the task is not held, does
     /// not match `token`, has not been shown to the application or is already being settled.
     pub(crate) fn begin_settlement(
         &mut self,
@@ -452,7 +465,9 @@ impl TaskTable {
         match self.entries.get_mut(&held_task.task) {
             Some(entry) if entry.held_task.czxid != held_task.czxid => {}
             Some(entry) if kept => entry.settling = false,
-            _ => drop(self.entries.remove(&held_task.task)),
+            _ => {
+                self.entries.remove(&held_task.task);
+            }
         }
     }
 
@@ -462,7 +477,8 @@ impl TaskTable {
         let startable = self.slots.has_room() && self.starting.is_empty();
         let available = self.ready.first().or(self.waiting.first().filter(|_| startable));
         let entry = available.and_then(|(_, task)| self.entries.get(task));
-        self.is_stalled |= entry.is_some_and(|it| now.duration_since(it.since) >= OFFER_TIMEOUT);
+        self.is_stalled |=
+            entry.is_some_and(|entry| now.duration_since(entry.since) >= OFFER_TIMEOUT);
         self.expire_offers(now);
         self.slots.tick(now)
     }
@@ -505,7 +521,7 @@ impl TaskTable {
         })
     }
 
-    /// Marks the surplus tasks as being settled and returns them.
+    /// Begins to settle the surplus tasks and returns them.
     pub(crate) fn take_surplus(&mut self) -> Vec<(Arc<HeldTask>, Client)> {
         let surplus = self.surplus();
         let take = |task: TaskId| {

@@ -137,7 +137,7 @@ impl Worker {
     pub async fn next(&self) -> Option<WorkerEvent> {
         let event = self
             .host
-            .next_event(|it| it.next_started().map(WorkerEvent::Assigned), identity)
+            .next_event(|table| table.next_started().map(WorkerEvent::Assigned), identity)
             .await?;
         if let WorkerEvent::Revoked { task, token, .. } = &event {
             self.host.free_slot(&(task.clone(), *token));

@@ -94,7 +94,7 @@ impl Backlog {
         }
     }
 
-    /// Returns the tasks to read next, with their generations, and marks them as in flight.
+    /// Returns the tasks to read next, with their generations, and counts them as in flight.
     ///
     /// Evicted tasks at the front of a lane come first. Unread tasks follow, as long as the
     /// expected size of all reads in flight stays within `max_bytes`. One record may exceed that
@@ -130,7 +130,7 @@ impl Backlog {
         wanted
     }
 
-    /// Marks a task as in flight and adds it to `wanted`, unless it is being read already.
+    /// Counts a task as in flight and adds it to `wanted`, unless it is being read already.
     fn begin_read(&mut self, task: CompactId, wanted: &mut Vec<(TaskId, u64)>) -> bool {
         let Some(slot) = self.slots.get(task) else { return false };
         let Entry::Vacant(entry) = self.reading.entry((task, slot.generation())) else {

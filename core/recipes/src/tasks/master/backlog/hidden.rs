@@ -32,11 +32,11 @@ pub(crate) struct HiddenTasks {
     expected: i32,
     /// The zxids of the latest events that `expected` includes, oldest first.
     recent: VecDeque<i64>,
-    request: BoxFuture<'static, Finding>,
+    request: BoxFuture<'static, HiddenReply>,
 }
 
 /// The reply to a request of [`HiddenTasks`].
-pub(crate) enum Finding {
+pub(crate) enum HiddenReply {
     Stat(Option<Stat>),
     /// A page of the listing that makes up for this number of missed events.
     Page(i32, Box<Listing>, Result<Option<Vec<CompactId>>, Error>),
@@ -72,20 +72,20 @@ impl HiddenTasks {
 
     /// Waits for a reply, which the caller must pass to [`HiddenTasks::apply`] after it has handled
     /// its queued events. This method is cancel safe.
-    pub(crate) async fn next(&mut self) -> Finding {
+    pub(crate) async fn next(&mut self) -> HiddenReply {
         (&mut self.request).await
     }
 
     /// Adds the tasks that `backlog` lacks, and prepares the next request.
-    pub(crate) fn apply(&mut self, finding: Finding, backlog: &mut Backlog) {
-        let listing = match finding {
-            Finding::Stat(Some(stat)) => match self.count_missed(&stat) {
+    pub(crate) fn apply(&mut self, reply: HiddenReply, backlog: &mut Backlog) {
+        let listing = match reply {
+            HiddenReply::Stat(Some(stat)) => match self.count_missed(&stat) {
                 missed @ 1.. => {
                     Some((missed, Box::new(Listing::ascending(self.parent.clone(), FULL_PAGE))))
                 }
                 _ => None,
             },
-            Finding::Page(missed, listing, Ok(Some(tasks))) => {
+            HiddenReply::Page(missed, listing, Ok(Some(tasks))) => {
                 for task in tasks {
                     if !backlog.slots.contains(task) {
                         backlog.insert_unread(task, Source::Listing);
@@ -93,11 +93,11 @@ impl HiddenTasks {
                 }
                 Some((missed, listing))
             }
-            Finding::Page(missed, _, Ok(None)) => {
+            HiddenReply::Page(missed, _, Ok(None)) => {
                 self.expected = self.expected.wrapping_add(missed);
                 None
             }
-            Finding::Stat(None) | Finding::Page(.., Err(_)) => None,
+            HiddenReply::Stat(None) | HiddenReply::Page(.., Err(_)) => None,
         };
         self.request = match listing {
             Some((missed, listing)) => read_page(self.client.clone(), missed, listing).boxed(),
@@ -106,7 +106,7 @@ impl HiddenTasks {
     }
 }
 
-fn read_stat(client: &Client, parent: &str) -> BoxFuture<'static, Finding> {
+fn read_stat(client: &Client, parent: &str) -> BoxFuture<'static, HiddenReply> {
     let client = client.clone();
     let parent = parent.to_owned();
     Box::pin(async move {
@@ -119,12 +119,12 @@ fn read_stat(client: &Client, parent: &str) -> BoxFuture<'static, Finding> {
                  access, or stop it so that another one takes over"
             );
         }
-        Finding::Stat(stat.ok().flatten())
+        HiddenReply::Stat(stat.ok().flatten())
     })
 }
 
-async fn read_page(client: Client, missed: i32, mut listing: Box<Listing>) -> Finding {
+async fn read_page(client: Client, missed: i32, mut listing: Box<Listing>) -> HiddenReply {
     tokio::task::yield_now().await;
     let page = listing.next(&client).await;
-    Finding::Page(missed, listing, page)
+    HiddenReply::Page(missed, listing, page)
 }

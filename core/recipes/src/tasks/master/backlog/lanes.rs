@@ -99,7 +99,7 @@ pub(super) struct Lanes {
 }
 
 fn groups_of(lane: &LaneId, abilities: &AbilitySets) -> Vec<usize> {
-    abilities.iter().enumerate().filter(|(_, it)| lane.accepts(it)).map(|(at, _)| at).collect()
+    abilities.iter().enumerate().filter(|(_, set)| lane.accepts(set)).map(|(at, _)| at).collect()
 }
 
 fn is_runnable<'a>(lane: &LaneId, abilities: impl IntoIterator<Item = &'a Vec<String>>) -> bool {

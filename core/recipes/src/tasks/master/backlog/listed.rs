@@ -13,7 +13,7 @@ const WHOLE_RECORD_BYTES: u16 = 4_096;
 
 /// The listed tasks that have not been read.
 #[derive(Debug, Default)]
-pub(super) struct Listed {
+pub(super) struct ListedTasks {
     pub(super) tasks: PackedMap<CompactId>,
     pub(super) lacks_pages: bool,
     is_page_in_flight: bool,
@@ -35,16 +35,20 @@ pub(crate) struct PageRequest {
 impl Backlog {
     /// Keeps listed tasks apart from the others. The owner must then call [`Backlog::next_page`].
     pub(crate) fn read_listings_in_pages(&mut self) {
-        self.listed = Some(Listed::default());
+        self.listed = Some(ListedTasks::default());
     }
 
-    /// Returns the page to read next, and marks it as in flight.
+    /// Returns the page to read next, and counts it as in flight.
     pub(crate) fn next_page(&mut self) -> Option<PageRequest> {
-        let listed = self.listed.as_mut().filter(|it| !it.lacks_pages && !it.is_page_in_flight)?;
+        let listed = self
+            .listed
+            .as_mut()
+            .filter(|listed| !listed.lacks_pages && !listed.is_page_in_flight)?;
         let first = listed.tasks.first_key()?.expand();
         let last = listed.tasks.last()?.0.expand();
         listed.is_page_in_flight = true;
-        let is_filling = listed.cached_before.replace(self.bytes).is_none_or(|it| it < self.bytes);
+        let is_filling =
+            listed.cached_before.replace(self.bytes).is_none_or(|before| before < self.bytes);
         let wants_payloads = is_filling && self.bytes < self.budget;
         let whole_bytes = if wants_payloads { WHOLE_RECORD_BYTES } else { 0 };
         Some(PageRequest { first, last, whole_bytes, generation: self.generation })
@@ -67,7 +71,9 @@ impl Backlog {
 
     /// Ends the read of a page that the server has not provided.
     pub(crate) fn stop_reading_pages(&mut self) {
-        self.listed.iter_mut().for_each(|listed| listed.lacks_pages = true);
+        if let Some(listed) = &mut self.listed {
+            listed.lacks_pages = true;
+        }
     }
 
     /// Leaves a listed task to an ordinary read.
@@ -96,14 +102,19 @@ impl Backlog {
     /// Returns `true` if `task` has arrived before the listed tasks have all been read.
     pub(super) fn overtakes_listing(&self, task: CompactId) -> bool {
         matches!(self.slots.get(task), Some(Slot::Unread { source: Source::Event(_), .. }))
-            && self.listed.as_ref().and_then(|it| it.tasks.first_key()).is_some_and(|it| it < task)
+            && self
+                .listed
+                .as_ref()
+                .and_then(|listed| listed.tasks.first_key())
+                .is_some_and(|first| first < task)
     }
 
-    /// Removes the next task for an ordinary read. Listed and other tasks take turns.
+    /// Removes the next task for an ordinary read. ListedTasks and other tasks take turns.
     pub(super) fn pop_unread(&mut self) -> Option<CompactId> {
         let mut nothing = PackedMap::default();
         let listed = self.listed.as_mut().filter(|listed| listed.lacks_pages);
-        let mut queues = [&mut self.unread, listed.map_or(&mut nothing, |it| &mut it.tasks)];
+        let mut queues =
+            [&mut self.unread, listed.map_or(&mut nothing, |listed| &mut listed.tasks)];
         queues.rotate_left(self.reading.len() % 2);
         queues.into_iter().find_map(|queue| Some(queue.pop_first()?.0))
     }

@@ -39,7 +39,7 @@ pub(crate) struct Candidate {
 
 /// One of the first tasks of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
+struct RankedTask {
     priority: Reverse<i32>,
     /// The turn of the task's pair, or 0 in the order of IDs.
     turn: u64,
@@ -81,9 +81,9 @@ pub(crate) struct Selection {
     /// them.
     nearly_overdue: Vec<OldTask>,
     /// The entries in each [`Order`].
-    heaps: [BinaryHeap<Reverse<Entry>>; 2],
+    heaps: [BinaryHeap<Reverse<RankedTask>>; 2],
     /// The entries that have a fairness key.
-    keyed: Vec<Entry>,
+    keyed: Vec<RankedTask>,
     /// The lanes and the retries that are out of the question for a group.
     refused_lanes: FxHashSet<(LaneIndex, usize)>,
     refused_tasks: FxHashSet<(CompactId, usize)>,
@@ -139,7 +139,7 @@ impl Selection {
             }
             let is_fair = lane.id.is_fair;
             for &Rank { place, task } in lane.first(ring) {
-                let entry = Entry {
+                let entry = RankedTask {
                     priority: place.priority,
                     turn: 0,
                     task,
@@ -168,7 +168,7 @@ impl Selection {
         self.overdue.sort_unstable();
         if !self.keyed.is_empty() {
             for entry in by_id.iter().map(|Reverse(entry)| entry).chain(&self.keyed) {
-                by_turn.push(Reverse(Entry { turn: ring.place(entry.pair).turn, ..*entry }));
+                by_turn.push(Reverse(RankedTask { turn: ring.place(entry.pair).turn, ..*entry }));
             }
         }
     }
@@ -198,7 +198,7 @@ impl Selection {
                     groups.extend(&others);
                     groups.sort_unstable();
                 }
-                let oldest = Entry { turn: ring.place(oldest.pair).turn, ..oldest };
+                let oldest = RankedTask { turn: ring.place(oldest.pair).turn, ..oldest };
                 if oldest <= in_turn { (oldest, groups) } else { (in_turn, others) }
             }
             (oldest, in_turn) => oldest.or(in_turn)?,
@@ -207,7 +207,7 @@ impl Selection {
     }
 
     /// Returns the first entry of the groups that follow `order` at its priority, and those groups.
-    fn peek(&mut self, order: Order, lanes: &Lanes) -> Option<(Entry, Vec<usize>)> {
+    fn peek(&mut self, order: Order, lanes: &Lanes) -> Option<(RankedTask, Vec<usize>)> {
         loop {
             let Reverse(entry) = *self.heaps[order as usize].peek()?;
             let groups = self.groups_for(lanes, entry.lane, entry.task, |group| {

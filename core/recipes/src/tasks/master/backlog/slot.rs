@@ -93,7 +93,8 @@ pub(super) struct Metadata {
 impl Metadata {
     pub(super) fn new(
         ready: &Ready,
-        (generation, source): (u32, Source),
+        generation: u32,
+        source: Source,
         profile: Arc<Profile>,
         now: Instant,
     ) -> Metadata {
@@ -134,7 +135,7 @@ impl Metadata {
         }
     }
 
-    /// Marks the task as being outside its lane, and returns the data with which it was in there.
+    /// Notes that the task is outside its lane, and returns the data with which it was in there.
     pub(super) fn leave(&mut self) -> Metadata {
         let before = self.clone();
         self.pair = None;

@@ -9,14 +9,16 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::internal::HeadPage;
 use pinfold_client::{Error, Stat, Watch};
 
-use super::{LeaderLoop, TermEnd};
+use super::{Classified, LeaderLoop, TermEnd};
 use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::master::backlog::{PageRequest, decode_ready};
 use crate::tasks::master::requests::{assignment_terms, prepare_for_assignment};
-use crate::tasks::master::scheduler::{FoundAssignment, Scan, Scheduler};
+use crate::tasks::master::scheduler::{
+    FoundAssignment, ListedAssignment, QueueSnapshot, Scheduler,
+};
 use crate::tasks::master::workers::AssignmentTerms;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::controls::{Controls, read_controls};
@@ -35,7 +37,7 @@ impl LeaderLoop<'_> {
     /// their changes. Later events stay queued and are applied after the scan. Such an event may
     /// repeat a change that the scan has seen. This is harmless, because the last event for a path
     /// is never older than the state that the scan found.
-    pub(super) async fn scan_queue(&self, watch: &mut Watch) -> Result<Scan, Error> {
+    pub(super) async fn scan_queue(&self, watch: &mut Watch) -> Result<QueueSnapshot, Error> {
         while watch.try_next().is_some() {}
         let controls = read_controls(self.client, self.layout);
         let (mut scan, controls, windows) =
@@ -46,15 +48,15 @@ impl LeaderLoop<'_> {
         if !is_planted(self.client, Failpoint::ForgetRecentStarts) {
             scan.windows = windows;
         }
-        self.mark_started(&mut scan.assignments, &scan.controls).await?;
+        self.find_started_offers(&mut scan.assignments, &scan.controls).await?;
         Ok(scan)
     }
 
-    async fn scan_tasks_and_workers(&self) -> Result<Scan, Error> {
+    async fn scan_tasks_and_workers(&self) -> Result<QueueSnapshot, Error> {
         let workers = self.client.get_children(&self.layout.workers());
         let parents = self.client.get_children(&self.layout.assign());
         let paused = self.client.exists(&self.layout.paused());
-        let mut scan = Scan::default();
+        let mut scan = QueueSnapshot::default();
         scan.backlog.read_listings_in_pages();
         scan.backlog.insert_listing(self.client, self.layout).await?;
         let read = async |name: String| {
@@ -79,7 +81,8 @@ impl LeaderLoop<'_> {
         request: &PageRequest,
         outcome: Result<Option<HeadPage>, Error>,
     ) -> Result<bool, TermEnd> {
-        let (page, disconnected) = self.classify_outcome(outcome, &self.layout.tasks())?;
+        let Classified { value: page, disconnected } =
+            self.classify_outcome(outcome, &self.layout.tasks())?;
         let Some(mut page) = page.flatten() else {
             scheduler.backlog.stop_reading_pages();
             return Ok(disconnected);
@@ -107,12 +110,8 @@ impl LeaderLoop<'_> {
         window(self.client, MAX_IN_FLIGHT)
     }
 
-    /// Reads the assignments of the given workers. Returns the worker, the task and the deadline
-    /// data of each assignment.
-    async fn read_assignments(
-        &self,
-        parents: Vec<String>,
-    ) -> Result<Vec<(String, TaskId, Option<FoundAssignment>)>, Error> {
+    /// Reads the assignments of the given workers.
+    async fn read_assignments(&self, parents: Vec<String>) -> Result<Vec<ListedAssignment>, Error> {
         let list = async |worker: String| {
             let listed = none_if_unreadable(
                 self.client.get_children(&self.layout.assignments(&worker)).await,
@@ -129,7 +128,7 @@ impl LeaderLoop<'_> {
                 Some((data, stat)) => Some(self.assignment_details(&task, &data, &stat).await?),
                 None => None,
             };
-            Ok((worker, task, found))
+            Ok(ListedAssignment { worker, task, found })
         };
         stream::iter(assigned.into_iter().flatten())
             .map(read)
@@ -155,22 +154,25 @@ impl LeaderLoop<'_> {
             _ => none_if_unreadable(self.client.exists(&self.layout.progress_of(task)).await)?,
         };
         // An older report belongs to an earlier attempt.
-        let reported = report.flatten().map(|it| it.mzxid).filter(|zxid| *zxid > stat.czxid);
+        let reported =
+            report.flatten().map(|report| report.mzxid).filter(|zxid| *zxid > stat.czxid);
         Ok(FoundAssignment { czxid: stat.czxid, terms, age, reported })
     }
 
-    /// Marks the offers with a rate limit that have started. Their windows include them already.
-    async fn mark_started(
+    /// Finds the offers with a rate limit that have started. Their windows include them already.
+    async fn find_started_offers(
         &self,
-        assignments: &mut [(String, TaskId, Option<FoundAssignment>)],
+        assignments: &mut [ListedAssignment],
         controls: &Controls,
     ) -> Result<(), Error> {
         let has_rate = |terms: &AssignmentTerms| {
             terms.key_limit.as_ref().is_some_and(|limit| limit.max_starts > 0)
-                || controls.get(&terms.function).is_some_and(|it| it.limit().max_starts > 0)
+                || controls
+                    .get(&terms.function)
+                    .is_some_and(|control| control.limit().max_starts > 0)
         };
         let mut by_worker = BTreeMap::<String, Vec<_>>::new();
-        for (worker, task, found) in assignments {
+        for ListedAssignment { worker, task, found } in assignments {
             if let Some(found) = found
                 && has_rate(&found.terms)
             {

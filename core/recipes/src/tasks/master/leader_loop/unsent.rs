@@ -35,7 +35,11 @@ impl<'a> Unsent<'a> {
             return;
         }
         match just_read.or_else(|| self.layout.try_creator(self.client)) {
-            Some(creator) => self.actions.drain(..count).for_each(|action| send(&creator, action)),
+            Some(creator) => {
+                for action in self.actions.drain(..count) {
+                    send(&creator, action);
+                }
+            }
             None => self.acl_read = Some(Box::pin(self.layout.creator(self.client))),
         }
     }

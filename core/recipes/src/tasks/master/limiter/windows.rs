@@ -85,14 +85,17 @@ impl Window {
         let span = self.period() / GROUPS_PER_PERIOD;
         let span = if self.groups.len() < EXACT_GROUPS { Duration::ZERO } else { span };
         match self.groups.back_mut().filter(|group| expiry <= group.first + span) {
-            Some(group) => (group.last, group.count) = (expiry, group.count.saturating_add(count)),
+            Some(group) => {
+                group.last = expiry;
+                group.count = group.count.saturating_add(count);
+            }
             None => self.groups.push_back(StartGroup { first: expiry, last: expiry, count }),
         }
     }
 
     /// Schedules a write. The time is rounded up to whole seconds after `epoch`, so that the writes
     /// of many windows share a multi.
-    fn mark_outdated(&mut self, epoch: Instant, now: Instant) {
+    fn set_outdated(&mut self, epoch: Instant, now: Instant) {
         let delay = (self.period() / 10).clamp(MIN_STORE_DELAY, MAX_STORE_DELAY);
         let seconds = (now + delay).duration_since(epoch).as_secs() + 1;
         self.store_at.get_or_insert(epoch + Duration::from_secs(seconds));
@@ -174,7 +177,7 @@ impl Windows {
         let epoch = self.epoch;
         self.update(&limit.key, limit.period_ms, |window| {
             change(window);
-            window.mark_outdated(epoch, now);
+            window.set_outdated(epoch, now);
         });
     }
 
@@ -254,7 +257,7 @@ impl Windows {
         let epoch = self.epoch;
         self.update(&record.key, record.period_ms, |window| {
             window.is_stored = true;
-            window.mark_outdated(epoch, now);
+            window.set_outdated(epoch, now);
         });
     }
 
@@ -283,7 +286,7 @@ impl Windows {
                 window.add_starts(offers - window.offers, now);
             }
             if record.offers > 0 || window.groups.is_empty() {
-                window.mark_outdated(epoch, now);
+                window.set_outdated(epoch, now);
             }
         });
     }
@@ -299,9 +302,11 @@ impl Windows {
             self.update(&key, period_ms, |window| {
                 while window.groups.pop_front_if(|group| group.last <= now).is_some() {}
                 if window.store_at.take_if(|at| *at <= now).is_some() {
-                    writes.extend(window.is_stored.then(|| window.write(&key, now)));
+                    if window.is_stored {
+                        writes.push(window.write(&key, now));
+                    }
                 } else if window.total() == 0 {
-                    window.mark_outdated(epoch, now);
+                    window.set_outdated(epoch, now);
                 }
             });
             changed.push(key);

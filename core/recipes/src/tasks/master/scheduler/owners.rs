@@ -26,8 +26,10 @@ impl Owners {
     }
 
     /// Notes that a task's assignment has been deleted.
-    pub(super) fn mark_former(&mut self, task: &TaskId) {
-        self.0.get_mut(task).into_iter().for_each(|owner| owner.is_former = true);
+    pub(super) fn set_former(&mut self, task: &TaskId) {
+        if let Some(owner) = self.0.get_mut(task) {
+            owner.is_former = true;
+        }
     }
 
     /// Forgets a task, and returns its current or former worker.

@@ -40,7 +40,9 @@ impl Scheduler {
     pub(crate) fn plan(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
         if std::mem::take(&mut self.has_service_changed) {
             self.backlog.serve(&self.workers.regroup(), &self.functions.held());
-            out.extend(self.functions.begin_read().then_some(Action::ReadControls));
+            if self.functions.begin_read() {
+                out.push(Action::ReadControls);
+            }
         }
         let is_assigned = |task: &TaskId| self.owners.current(task).is_some();
         let steps = self.graph.next_steps(&mut self.backlog, is_assigned, self.now);
@@ -49,11 +51,13 @@ impl Scheduler {
         self.requests.retain(|task, generation| self.backlog.is_current(task, generation));
         self.workers.retain_reservations(|lane| self.backlog.is_open(lane));
         self.replan_at = None;
-        let marks = self.backlog.read_marks();
+        let read_progress = self.backlog.read_progress();
         if !self.is_paused && !self.workers.states.is_empty() {
             let (known, deadline) =
-                *self.ranking.get_or_insert((marks, self.now + MAX_RANKING_DELAY));
-            if self.now < deadline && (!marks.has_read(known) || self.backlog.awaits_payloads()) {
+                *self.ranking.get_or_insert((read_progress, self.now + MAX_RANKING_DELAY));
+            if self.now < deadline
+                && (!read_progress.has_read(known) || self.backlog.awaits_payloads())
+            {
                 self.replan_at = Some(deadline);
             } else if self.rejections.has_elapsed(self.now) {
                 self.ranking = Some((known, self.now));
@@ -68,11 +72,13 @@ impl Scheduler {
         }
         let reads = self.deadlines.next_reads().into_iter();
         out.extend(reads.map(|(worker, tasks)| Action::ReadStarts { worker, tasks }));
-        self.graph.pins().set_marks(marks);
+        self.graph.pins().set_read_progress(read_progress);
         // Every waiting task must be read, because any of them could have the highest priority.
         out.extend(self.backlog.next_page().map(Action::FetchPage));
         let fetches = self.backlog.next_reads(READY_BYTES);
-        out.extend((!fetches.is_empty()).then_some(Action::Fetch(fetches)));
+        if !fetches.is_empty() {
+            out.push(Action::Fetch(fetches));
+        }
     }
 
     /// Passes the room of the limits to the backlog. Returns `true` if a task may have become
@@ -206,7 +212,7 @@ impl Scheduler {
         let is_ordinary = function_limit.is_none()
             && supports(|head| head.runs_ordinary)
             && ready.head.may_be_ordinary(ready.payload.len());
-        ready.head.options.exclusive |= function_limit.is_some_and(|it| it.max_running > 0);
+        ready.head.options.exclusive |= function_limit.is_some_and(|limit| limit.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary && supports(|head| head.records_starts);
         let turn = ready.head.scheduling.next_turn();
@@ -218,7 +224,7 @@ impl Scheduler {
         state.occupy(&ready.task, &terms, self.now);
         state.pending.insert(ready.task.clone(), terms);
         let limits = ready.limit.iter().chain(function_limit);
-        let windows = self.limiter.acquire((&ready.task, generation), worker, limits, self.now);
+        let windows = self.limiter.acquire(&ready.task, generation, worker, limits, self.now);
         out.push(Action::Assign { worker: worker.to_owned(), ready, windows });
     }
 }

@@ -26,9 +26,19 @@ pub(crate) struct FoundAssignment {
     pub(crate) reported: Option<i64>,
 }
 
+/// An assignment that a scan has listed.
+#[derive(Debug)]
+pub(crate) struct ListedAssignment {
+    pub(crate) worker: String,
+    pub(crate) task: TaskId,
+    /// `None` if the assignment was deleted during the scan. The watch event for that deletion is
+    /// still pending.
+    pub(crate) found: Option<FoundAssignment>,
+}
+
 /// The state of the queue, which the master reads when it is elected and after every reconnect.
 #[derive(Debug)]
-pub(crate) struct Scan {
+pub(crate) struct QueueSnapshot {
     /// The waiting tasks, none of which has been read yet.
     pub(crate) backlog: Backlog,
     /// The live workers, each with the czxid of its registration and its record. The record is
@@ -36,18 +46,16 @@ pub(crate) struct Scan {
     pub(crate) workers: BTreeMap<String, (i64, Option<WorkerHead>)>,
     /// The IDs of all workers that have an `assign/<id>` znode.
     pub(crate) parents: Vec<String>,
-    /// The assignments that the scan found. The details are `None` if an assignment was deleted
-    /// during the scan. The watch event for that deletion is still pending.
-    pub(crate) assignments: Vec<(String, TaskId, Option<FoundAssignment>)>,
+    pub(crate) assignments: Vec<ListedAssignment>,
     /// The recent starts of the keys that have a rate limit.
     pub(crate) windows: Vec<WindowRecord>,
     pub(crate) controls: Controls,
     pub(crate) is_paused: bool,
 }
 
-impl Default for Scan {
-    fn default() -> Scan {
-        Scan {
+impl Default for QueueSnapshot {
+    fn default() -> QueueSnapshot {
+        QueueSnapshot {
             backlog: Backlog::new(FETCH_WINDOW, READY_BYTES, 0),
             workers: BTreeMap::new(),
             parents: Vec::new(),
@@ -83,7 +91,7 @@ impl Scheduler {
     /// continues the timers of `before`, so that only a newly elected master relies on the servers'
     /// clock for the age of an assignment.
     pub(crate) fn from_scan(
-        scan: Scan,
+        scan: QueueSnapshot,
         before: &Scheduler,
         now: Instant,
         out: &mut Vec<Action>,
@@ -97,8 +105,8 @@ impl Scheduler {
         scheduler.backlog.resume(&before.backlog);
         scheduler.backlog.forget_unlisted();
         let gap = before.disconnected_at.map(|since| now.duration_since(since));
-        scheduler.graph.pins().set_marks(scheduler.backlog.read_marks());
-        for (worker, task, found) in &scan.assignments {
+        scheduler.graph.pins().set_read_progress(scheduler.backlog.read_progress());
+        for ListedAssignment { worker, task, found } in &scan.assignments {
             let Some(FoundAssignment { terms, .. }) = found else { continue };
             scheduler.graph.on_assigned(task, &terms.links, now);
             scheduler.adopt(task, worker, terms, terms.is_offer);
@@ -120,7 +128,7 @@ impl Scheduler {
         for worker in before.workers.states.keys().filter(has_left) {
             out.push(Action::Emit(MasterEvent::WorkerLeft { worker: worker.clone() }));
         }
-        for (worker, task, found) in scan.assignments {
+        for ListedAssignment { worker, task, found } in scan.assignments {
             // If an assignment predates the worker's registration, it belongs to an earlier worker
             // that had the same ID.
             let registered = scan.workers.get(&worker).map(|(registered, _)| *registered);
@@ -140,7 +148,7 @@ impl Scheduler {
                 }
                 scheduler.record_owner(worker, task);
             } else {
-                scheduler.mark_orphaned(worker, task, out);
+                scheduler.add_orphan(worker, task, out);
             }
         }
         let orphaned: BTreeSet<&String> = scheduler.orphans.iter().map(|(from, _)| from).collect();

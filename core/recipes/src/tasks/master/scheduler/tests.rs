@@ -43,8 +43,10 @@ fn head(capacity: u32) -> Option<WorkerHead> {
 }
 
 fn listed(tasks: impl IntoIterator<Item = u32>) -> Backlog {
-    let mut backlog = Scan::default().backlog;
-    tasks.into_iter().for_each(|n| backlog.insert(task(n), None));
+    let mut backlog = QueueSnapshot::default().backlog;
+    for n in tasks {
+        backlog.insert(task(n), None);
+    }
     backlog
 }
 
@@ -76,7 +78,7 @@ fn found() -> FoundAssignment {
 /// Returns a scheduler with the given workers and capacities, in which tasks `1..=tasks` have been
 /// fetched.
 fn scheduler(workers: &[(&str, u32)], tasks: u32) -> Scheduler {
-    let mut scan = Scan { backlog: listed(1..=tasks), ..Scan::default() };
+    let mut scan = QueueSnapshot { backlog: listed(1..=tasks), ..QueueSnapshot::default() };
     for (name, capacity) in workers {
         scan.workers.insert((*name).to_owned(), (1, head(*capacity)));
     }
@@ -204,14 +206,14 @@ fn assignment_parent_is_deleted_after_last_orphan() {
     let delete = |names: &[&str]| Action::DeleteAssignmentParents {
         workers: names.iter().map(|name| (*name).to_owned()).collect(),
     };
-    let scan = Scan {
+    let scan = QueueSnapshot {
         workers: [("a".to_owned(), (1, head(2)))].into_iter().collect(),
         parents: ["a", "b", "c", "d"].map(str::to_owned).to_vec(),
         assignments: vec![
-            ("b".into(), task(1), Some(found())),
-            ("b".into(), task(2), Some(found())),
+            ListedAssignment { worker: "b".into(), task: task(1), found: Some(found()) },
+            ListedAssignment { worker: "b".into(), task: task(2), found: Some(found()) },
         ],
-        ..Scan::default()
+        ..QueueSnapshot::default()
     };
     let now = Instant::now();
     let mut out = Vec::new();
@@ -247,14 +249,14 @@ fn rescan_reports_only_changes() {
         before.record_owner(worker.into(), task(n));
     }
     let workers = [("a", 1), ("c", 9)].map(|(name, czxid)| (name.to_owned(), (czxid, head(2))));
-    let scan = Scan {
+    let scan = QueueSnapshot {
         backlog: listed([9]),
         workers: workers.into_iter().collect(),
         assignments: vec![
-            ("a".into(), task(1), Some(found())),
-            ("c".into(), task(4), Some(found())),
+            ListedAssignment { worker: "a".into(), task: task(1), found: Some(found()) },
+            ListedAssignment { worker: "c".into(), task: task(4), found: Some(found()) },
         ],
-        ..Scan::default()
+        ..QueueSnapshot::default()
     };
     let mut out = Vec::new();
     let after = Scheduler::from_scan(scan, &before, Instant::now(), &mut out);
@@ -273,11 +275,14 @@ fn events_overlapping_a_scan_are_not_reported_twice() {
     let mut before = scheduler(&[("a", 4)], 0);
     before.record_owner("a".into(), task(1));
     let workers = [("a".to_owned(), (1, head(4)))];
-    let scan = Scan {
+    let scan = QueueSnapshot {
         workers: workers.into_iter().collect(),
         // Task 3 completed during the scan.
-        assignments: vec![("a".into(), task(2), Some(found())), ("a".into(), task(3), None)],
-        ..Scan::default()
+        assignments: vec![
+            ListedAssignment { worker: "a".into(), task: task(2), found: Some(found()) },
+            ListedAssignment { worker: "a".into(), task: task(3), found: None },
+        ],
+        ..QueueSnapshot::default()
     };
     let mut scheduler = Scheduler::from_scan(scan, &before, Instant::now(), &mut Vec::new());
     let mut out = Vec::new();
@@ -382,7 +387,7 @@ fn task_expires_at_its_start_deadline() {
 #[test]
 fn new_master_assigns_no_task_that_has_missed_its_start_deadline() {
     let workers = [("a".to_owned(), (1, head(9)))].into();
-    let scan = Scan { backlog: listed(1..=3), workers, ..Scan::default() };
+    let scan = QueueSnapshot { backlog: listed(1..=3), workers, ..QueueSnapshot::default() };
     let now = Instant::now();
     let mut scheduler = Scheduler::from_scan(scan, &Scheduler::new(now), now, &mut Vec::new());
     scheduler.fetch_all(|ready| {
@@ -399,7 +404,7 @@ fn new_master_assigns_no_task_that_has_missed_its_start_deadline() {
 
     // The master reconnects before it has created the dead letters.
     let workers = [("a".to_owned(), (1, head(9)))].into();
-    let scan = Scan { backlog: listed(1..=2), workers, ..Scan::default() };
+    let scan = QueueSnapshot { backlog: listed(1..=2), workers, ..QueueSnapshot::default() };
     let mut scheduler = Scheduler::from_scan(scan, &scheduler, scheduler.now, &mut Vec::new());
     scheduler.fetch_all(|ready| ready.head.options.limits.start = 2_000);
     assert_eq!(scheduler.assigned(), [0; 0]);
@@ -472,7 +477,9 @@ fn declined_promoted_task_does_not_block_its_lane() {
     let mut scheduler = scheduler(&[("a", 100)], 0);
     scheduler.is_paused = true;
     scheduler.submit(1, |ready| ready.payload = Bytes::from_static(&[0; 100]));
-    (2..=60).for_each(|n| scheduler.submit(n, |ready| ready.head.options.priority = 9));
+    for n in 2..=60 {
+        scheduler.submit(n, |ready| ready.head.options.priority = 9);
+    }
     scheduler.is_paused = false;
     scheduler.set_now(scheduler.now + Duration::from_secs(11));
     let mut out = Vec::new();
@@ -489,7 +496,9 @@ fn rejected_assignment_is_retried_after_other_tasks() {
     assert!(scheduler.assigned().is_empty(), "a rejection should suspend all assignments");
     scheduler.set_now(scheduler.next_timer().expect("pending timer"));
     assert_eq!(scheduler.assigned(), [2]);
-    scheduler.workers.states.values_mut().for_each(|state| state.pending.clear());
+    for state in scheduler.workers.states.values_mut() {
+        state.pending.clear();
+    }
     scheduler.set_now(scheduler.now + REJECTION_DELAY);
     scheduler.tick(&mut Vec::new());
     scheduler.is_paused = true;
@@ -502,7 +511,9 @@ fn rejected_assignment_is_retried_after_other_tasks() {
 fn previous_worker_is_chosen_only_as_last_resort() {
     let mut scheduler = scheduler(&[("a", 1), ("b", 1)], 0);
     scheduler.is_paused = true;
-    (1..=2).for_each(|n| scheduler.submit(n, |ready| ready.head.scheduling.from = "a".into()));
+    for n in 1..=2 {
+        scheduler.submit(n, |ready| ready.head.scheduling.from = "a".into());
+    }
     scheduler.is_paused = false;
     let workers: Vec<String> = scheduler.assignments().into_iter().map(|item| item.1).collect();
     assert_eq!(workers, ["b", "a"]);
@@ -618,7 +629,9 @@ fn large_tasks_are_read_at_most_twice() {
     let count = 200;
     let mut backlog = Backlog::new(FETCH_WINDOW, READY_BYTES, 0);
     backlog.serve(&[Vec::new()].into(), &BTreeSet::new());
-    (1..=count).for_each(|n| backlog.insert(task(n), None));
+    for n in 1..=count {
+        backlog.insert(task(n), None);
+    }
     let mut reads = 0;
     for n in 1..=count {
         let mut fetches = backlog.next_reads(READY_BYTES);

@@ -49,7 +49,7 @@ impl HostHandle {
         let search = retry_on_disconnect(&client, || find_untried_worker(&client, &task)).await;
         // A fallback contains the results of the task's inputs, so it may be too large to store.
         let room = max_payload(&client).saturating_sub(task.head.options.links.stored_len());
-        let fallback = fallback.filter(|it| !task.has_placeholders() || it.len() <= room);
+        let fallback = fallback.filter(|payload| !task.has_placeholders() || payload.len() <= room);
         let (declined_by, payload, is_delayed) = match (search, fallback) {
             (Ok(Some(all)), _) => (all, None, task.head.history.declined_by.contains_key(&self.id)),
             (Err(error), _) if !error.is(NoAuth) => {
@@ -95,9 +95,9 @@ async fn find_untried_worker(
             let Some((data, stat)) = none_if_unreadable(read)? else { continue };
             // A worker that has registered again under the same ID may run other code.
             let is_untried = declined_by.get(id).is_none_or(|token| *token < stat.czxid);
-            let is_able = |it: WorkerHead| {
-                it.supports_links(task.head.options.links.version())
-                    && needs.are_met_by(&it.abilities)
+            let is_able = |worker: WorkerHead| {
+                worker.supports_links(task.head.options.links.version())
+                    && needs.are_met_by(&worker.abilities)
             };
             if is_untried && worker_head(&data).is_some_and(is_able) {
                 declined_by.remove(id);

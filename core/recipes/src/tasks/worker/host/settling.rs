@@ -11,7 +11,7 @@ use crate::tasks::operations::reclaim::vanished_failure;
 use crate::tasks::operations::settlement::{Failure, Settlement};
 use crate::tasks::record::DEFAULT_MAX_ATTEMPTS;
 use crate::tasks::worker::assignment::TaskRef;
-use crate::tasks::worker::settler::{OnRejection, Reply, Request, failure_for};
+use crate::tasks::worker::settler::{OnRejection, Reply, SettlementRequest, failure_for};
 use crate::tasks::worker::table::TaskTable;
 
 impl HostHandle {
@@ -126,7 +126,7 @@ impl HostHandle {
             };
             table.record_outcome(task, &settlement);
             self.held_tasks.announce_failure(&held_task, &settlement);
-            let request = Request { held_task, client, settlement, on_rejection, reply };
+            let request = SettlementRequest { held_task, client, settlement, on_rejection, reply };
             self.settlements.push(request);
             true
         })

@@ -60,7 +60,7 @@ impl AttemptTerms {
             may_run_through_outage: head.may_run_through_outage(),
             is_suspect,
             needs_own_process: head.needs_own_process(),
-            has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),
+            has_running_limit: limit.as_ref().is_some_and(|limit| limit.max_running > 0),
             may_start_early: head.is_ordinary(),
             runs_at_once,
             waited: Duration::from_millis(u64::try_from(waited_ms).unwrap_or(0)),
@@ -172,12 +172,12 @@ impl HostHandle {
         self.held_tasks.apply(|table| table.on_called(task));
     }
 
-    /// Marks a task as one that may have crashed or blocked the process of its handler.
+    /// Flags a task as one that may have crashed or blocked the process of its handler.
     ///
-    /// The mark is stored when the task is released or failed. From then on,
+    /// The flag is stored when the task is released or failed. From then on,
     /// [`AttemptTerms::is_suspect`] is `true` on every worker.
     pub fn suspect(&self, held: &impl TaskRef) {
-        self.held_tasks.update(|table| table.mark_alone(held.task(), held.token()));
+        self.held_tasks.update(|table| table.set_alone(held.task(), held.token()));
     }
 
     /// Fails the current attempt with [`Cause::Deadline`], because its handler has exceeded

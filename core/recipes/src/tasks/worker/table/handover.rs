@@ -1,16 +1,16 @@
 //! Hands tasks to a host that can block, and takes back those that it does not begin in time.
 //!
-//! The host receives any number of tasks, each with a deadline. It marks a task as begun just
+//! The host receives any number of tasks, each with a deadline. It asks to admit a task just
 //! before it calls the handler, and only calls it if the worker has not taken the task back.
 //!
-//! A host in this process marks a task under the table's lock. A supervisor applies the same rule
+//! A host in this process admits a task under the table's lock. A supervisor applies the same rule
 //! to its children itself, and only tells the table when a handler has been called.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Entry, Inputs, Stage, TaskTable};
+use super::{Entry, InputState, Stage, TaskTable};
 use crate::base::guard::is_alive;
 use crate::tasks::model::offers::{HANDOVER_TIMEOUT, OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::record::TaskId;
@@ -36,11 +36,13 @@ impl Entry {
     /// Returns how long the task may wait for the host. Its time limits run meanwhile.
     fn handover_timeout(&self, is_first: bool) -> Duration {
         let timeout = delivery_timeout(self.held_task.head.options.limits);
-        match self.held_task.head.is_ordinary() {
-            true => HANDOVER_TIMEOUT,
+        if self.held_task.head.is_ordinary() {
+            HANDOVER_TIMEOUT
+        } else if is_first {
             // A host that is merely slow must still receive some tasks.
-            false if is_first => (2 * timeout).clamp(MIN_FIRST_TIMEOUT, OFFER_TIMEOUT),
-            false => timeout,
+            (2 * timeout).clamp(MIN_FIRST_TIMEOUT, OFFER_TIMEOUT)
+        } else {
+            timeout
         }
     }
 }
@@ -81,12 +83,14 @@ impl TaskTable {
         }
     }
 
-    /// Marks a task that the host has received as begun. Returns `None` and frees its slot if the
+    /// Begins a task that the host has received. Returns `None` and frees its slot if the
     /// worker has lost it or taken it back.
     pub(crate) fn admit(&mut self, token: i64) -> Option<AssignmentKey> {
         let task = self.handed.remove(&token)?;
         let entry = self.entries.get(&task).filter(|entry| entry.is_open(Some(token)));
-        if !entry.is_some_and(|it| matches!(it.stage, Stage::Handed) && is_alive(&it.client)) {
+        if !entry
+            .is_some_and(|entry| matches!(entry.stage, Stage::Handed) && is_alive(&entry.client))
+        {
             self.free_slot(&task, Some(token));
             return None;
         }
@@ -112,17 +116,21 @@ impl TaskTable {
 
     /// Returns `true` if a task needs neither a start record nor any input before it runs.
     pub(crate) fn runs_at_once(&self, task: &TaskId) -> bool {
-        let has_no_inputs = |entry: &Entry| matches!(entry.inputs, Inputs::Ready(None));
+        let has_no_inputs = |entry: &Entry| matches!(entry.inputs, InputState::Ready(None));
         self.entries.get(task).is_some_and(has_no_inputs) && self.may_run_first(task)
     }
 
     /// Starts an offered task that another process will run, unless it would have to wait for that.
     pub(crate) fn dispatch(&mut self, Assignment { task, token, .. }: &Assignment) -> bool {
         let entry = self.entries.get(task).filter(|entry| entry.is_open(Some(*token)));
-        if !entry.is_some_and(|it| matches!(it.stage, Stage::Offered)) || !self.runs_at_once(task) {
+        if !entry.is_some_and(|entry| matches!(entry.stage, Stage::Offered))
+            || !self.runs_at_once(task)
+        {
             return false;
         }
-        self.advance(task, Stage::Running).into_iter().for_each(|entry| entry.is_queued = true);
+        if let Some(entry) = self.advance(task, Stage::Running) {
+            entry.is_queued = true;
+        }
         self.slots.start((*token, task.clone()));
         self.slots.set_queued(*token, true);
         self.is_watched = true;
@@ -131,7 +139,8 @@ impl TaskTable {
 
     /// Notes that the handler of a dispatched task has been called.
     pub(crate) fn on_called(&mut self, Assignment { task, token, .. }: &Assignment) {
-        if let Some(entry) = self.entries.get_mut(task).filter(|it| it.is_open(Some(*token))) {
+        if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.is_open(Some(*token)))
+        {
             entry.is_queued = false;
             entry.since = Instant::now();
             self.slots.set_queued(*token, false);

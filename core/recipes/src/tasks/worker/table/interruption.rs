@@ -9,6 +9,14 @@ use super::{Stage, TaskTable};
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{TaskHead, TaskId};
 
+/// An interrupted task whose handler has returned.
+pub(crate) struct StoppedTask {
+    pub(crate) held_task: Arc<HeldTask>,
+    /// The session in which the worker received the task.
+    pub(crate) client: Client,
+    pub(crate) settlement: Settlement,
+}
+
 impl TaskTable {
     /// Refuses the tasks that are not running, and interrupts the running ones for which `settle`
     /// returns a settlement. Returns the interrupted tasks with their fencing tokens.
@@ -16,12 +24,17 @@ impl TaskTable {
         &mut self,
         settle: impl Fn(&TaskHead) -> Option<Settlement>,
     ) -> Vec<(TaskId, i64)> {
-        self.open_tasks().iter().for_each(|task| self.refuse(task));
+        for task in &self.open_tasks() {
+            self.refuse(task);
+        }
         let mut interrupted = Vec::new();
         for task in self.running_tasks() {
-            let settlement = self.entries.get(&task).and_then(|it| settle(&it.held_task.head));
-            let token = settlement.and_then(|it| self.interrupt_task(&task, it));
-            interrupted.extend(token.map(|token| (task, token)));
+            if let Some(entry) = self.entries.get(&task)
+                && let Some(settlement) = settle(&entry.held_task.head)
+                && let Some(token) = self.interrupt_task(&task, settlement)
+            {
+                interrupted.push((task, token));
+            }
         }
         interrupted
     }
@@ -60,8 +73,8 @@ impl TaskTable {
         !self.interrupted.is_empty()
     }
 
-    /// Marks an interrupted task whose handler has returned as being settled, and returns it.
-    pub(crate) fn take_interrupted(&mut self) -> Option<(Arc<HeldTask>, Client, Settlement)> {
+    /// Begins to settle an interrupted task whose handler has returned, and returns it.
+    pub(crate) fn take_interrupted(&mut self) -> Option<StoppedTask> {
         while let Some(key) =
             self.interrupted.iter().find(|key| !self.slots.has_handler(key)).cloned()
         {
@@ -73,8 +86,11 @@ impl TaskTable {
                 entry.settling = true;
                 self.replies.on_sent(Instant::now());
                 Arc::make_mut(&mut entry.held_task).head.scheduling.unstarted = false;
-                let settlement = Settlement::clone(settlement);
-                return Some((Arc::clone(&entry.held_task), entry.client.clone(), settlement));
+                return Some(StoppedTask {
+                    held_task: Arc::clone(&entry.held_task),
+                    client: entry.client.clone(),
+                    settlement: Settlement::clone(settlement),
+                });
             }
         }
         None

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Entry, Inputs, Stage, TaskTable};
+use super::{Entry, InputState, Stage, TaskTable};
 use crate::base::guard::is_alive;
 use crate::tasks::model::offers::RECORD_DELAY;
 use crate::tasks::operations::settlement::HeldTask;
@@ -19,8 +19,8 @@ impl Entry {
     /// Returns the stage of a task that no longer waits for the start record.
     fn stage_after_start(&self, waiter: Option<oneshot::Sender<()>>) -> Stage {
         match (&self.inputs, waiter) {
-            (Inputs::Ready(_), None) => Stage::Ready,
-            (Inputs::Ready(_), Some(waiter)) => {
+            (InputState::Ready(_), None) => Stage::Ready,
+            (InputState::Ready(_), Some(waiter)) => {
                 // The caller may have stopped waiting.
                 let _ = waiter.send(());
                 Stage::Running
@@ -91,8 +91,8 @@ impl TaskTable {
     pub(super) fn start(&mut self, task: &TaskId, waiter: Option<oneshot::Sender<()>>) {
         let runs_first = self.may_run_first(task);
         let Some(entry) = self.entries.get_mut(task) else { return };
-        if let Inputs::Unread = entry.inputs {
-            entry.inputs = Inputs::Reading;
+        if let InputState::Unread = entry.inputs {
+            entry.inputs = InputState::Reading;
             self.unread.push(Arc::clone(&entry.held_task));
         }
         self.is_watched |= runs_first;
@@ -148,7 +148,9 @@ impl TaskTable {
 
     /// Returns `true` if the start of this assignment is known to be durable.
     pub(crate) fn is_recorded(&self, task: &TaskId, token: i64) -> bool {
-        self.entries.get(task).is_some_and(|it| it.held_task.czxid == token && it.is_recorded)
+        self.entries
+            .get(task)
+            .is_some_and(|entry| entry.held_task.czxid == token && entry.is_recorded)
     }
 
     /// Notes that the start record covers `keys`, and lets those tasks run that have waited for it.
@@ -157,7 +159,7 @@ impl TaskTable {
             self.replies.on_answered(Instant::now());
         }
         for (token, task) in keys {
-            let entry = self.entries.get_mut(task).filter(|it| it.held_task.czxid == *token);
+            let entry = self.entries.get_mut(task).filter(|entry| entry.held_task.czxid == *token);
             let Some(entry) = entry else { continue };
             entry.is_recorded = true;
             if let Stage::Starting(waiter) = &mut entry.stage {
@@ -181,7 +183,7 @@ impl TaskTable {
         let Some(entry) = entry.filter(|entry| entry.is_open(Some(held_task.czxid))) else {
             return;
         };
-        entry.inputs = Inputs::Ready(Some(payload));
+        entry.inputs = InputState::Ready(Some(payload));
         if let Stage::Resolving(waiter) = &mut entry.stage {
             let waiter = waiter.take();
             let stage = entry.stage_after_start(waiter);

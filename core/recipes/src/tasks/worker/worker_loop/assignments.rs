@@ -94,7 +94,9 @@ impl WorkerLoop {
         }
         let mut listed: Vec<TaskId> = listed.into_iter().collect();
         listed.sort_unstable();
-        listed.into_iter().for_each(|task| reads.read_assignment(task));
+        for task in listed {
+            reads.read_assignment(task);
+        }
         let last_listed = reads.count;
         let mut writes = FuturesUnordered::new();
         loop {
@@ -355,7 +357,9 @@ impl PendingReads<'_> {
         self.count += 1;
         let count = self.count;
         self.latest.insert(task.clone(), count);
-        self.fetches.push_back(Box::pin(read.map(move |it| Fetched::Assignment(task, count, it))));
+        self.fetches.push_back(Box::pin(
+            read.map(move |outcome| Fetched::Assignment(task, count, outcome)),
+        ));
     }
 
     fn on_assignment_read(&mut self, task: TaskId, count: u64, found: Option<(Bytes, Stat)>) {

@@ -18,7 +18,7 @@ use crate::base::guard::{is_alive, wait_for_session_lapse};
 use crate::base::session::has_ended;
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
-use crate::tasks::worker::table::TaskTable;
+use crate::tasks::worker::table::{StoppedTask, TaskTable};
 
 /// How often a worker checks whether an outage has ended. A late response changes no session state,
 /// so there is no event to wait for.
@@ -70,7 +70,9 @@ impl WorkerLoop {
                 let stopped = table.take_interrupted();
                 (stopped.is_some() || !table.has_interrupted()).then_some(stopped)
             });
-            let Some((held_task, client, settlement)) = stopped.await else { continue };
+            let Some(StoppedTask { held_task, client, settlement }) = stopped.await else {
+                continue;
+            };
             let held_tasks = Arc::clone(&self.held_tasks);
             tokio::spawn(async move {
                 // No master withdraws a started task from a live worker, so we must not give up.

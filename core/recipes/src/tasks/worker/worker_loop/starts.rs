@@ -122,7 +122,7 @@ impl StartWriter {
 /// Returns as many of the tasks that wait for the record as fit into one write, and their checks.
 fn check_starting(client: &Client, table: &TaskTable) -> (Vec<AssignmentKey>, Vec<MultiOp>) {
     let mut bytes = 0;
-    let checks = table.starting().map(|it| ((it.czxid, it.task.clone()), it.check_op()));
+    let checks = table.starting().map(|held| ((held.czxid, held.task.clone()), held.check_op()));
     let fitting = checks.take_while(|(_, check)| {
         bytes += client.multi_op_size(check);
         bytes <= batch_limit(client)

@@ -33,7 +33,9 @@ impl Scheduler {
     /// Adds tasks without assigning any of them.
     pub(super) fn add(&mut self, tasks: impl IntoIterator<Item = u32>, edit: impl Fn(&mut Ready)) {
         self.is_paused = true;
-        tasks.into_iter().for_each(|n| self.submit(n, &edit));
+        for n in tasks {
+            self.submit(n, &edit);
+        }
         self.is_paused = false;
     }
 
@@ -68,7 +70,9 @@ impl Scheduler {
     }
 
     fn make_failing(&mut self, worker: &str) {
-        (0..5).for_each(|_| self.on_attempt_failed(worker));
+        for _ in 0..5 {
+            self.on_attempt_failed(worker);
+        }
     }
 }
 
@@ -358,7 +362,8 @@ fn tasks_that_no_worker_can_run_are_not_considered() {
 fn new_master_reads_the_priorities_before_it_assigns() {
     for (last_listed, is_read_slow) in [(2, false), (2, true), (1, false), (0, false)] {
         let workers = [("a".to_owned(), (1, head(1)))].into();
-        let scan = Scan { backlog: listed(1..=last_listed), workers, ..Scan::default() };
+        let scan =
+            QueueSnapshot { backlog: listed(1..=last_listed), workers, ..QueueSnapshot::default() };
         let now = Instant::now();
         let mut scheduler = Scheduler::from_scan(scan, &Scheduler::new(now), now, &mut Vec::new());
         // The other tasks were submitted during the scan.
@@ -384,7 +389,9 @@ fn new_master_reads_the_priorities_before_it_assigns() {
 fn only_the_first_worker_waits_for_unread_priorities() {
     let mut scheduler = scheduler(&[("gone", 1)], 0);
     scheduler.on_event(QueueNode::Worker("gone".into()), EventKind::Deleted, &mut Vec::new());
-    (1..=2).for_each(|n| scheduler.submit(n, |_| {}));
+    for n in 1..=2 {
+        scheduler.submit(n, |_| {});
+    }
     let join = |scheduler: &mut Scheduler, worker: &str| {
         scheduler.on_event(QueueNode::Worker(worker.into()), EventKind::Created, &mut Vec::new());
         scheduler.on_worker_read(worker, head(1), &mut Vec::new());

@@ -32,11 +32,14 @@ fn declined_task_is_promoted_although_the_master_keeps_reconnecting() {
     let mut order = Vec::new();
     let delay = Duration::from_millis(100);
     for _ in 0..2 {
-        let mut scan = Scan { backlog: listed(1..=40), ..Scan::default() };
+        let mut scan = QueueSnapshot { backlog: listed(1..=40), ..QueueSnapshot::default() };
         scan.workers.insert("a".to_owned(), (1, head(10)));
         scheduler = Scheduler::from_scan(scan, &scheduler, scheduler.now, &mut Vec::new());
         let edit = |ready: &mut Ready| match ready.task.sequence() {
-            1 => (ready.waited, ready.due_in) = (Duration::from_secs(60), delay),
+            1 => {
+                ready.waited = Duration::from_secs(60);
+                ready.due_in = delay;
+            }
             _ => ready.head.options.priority = 9,
         };
         scheduler.is_paused = true;

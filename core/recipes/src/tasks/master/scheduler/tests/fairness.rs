@@ -128,7 +128,9 @@ fn cancelled_tasks_use_no_turns() {
         for cancelled in [[6, 7, 8], [8, 7, 6], [7, 8, 9], [9, 10, 11]] {
             let mut shop = Shop { limit: limit.clone(), ..Shop::new(1) };
             shop.submit("f", "aaaaaabbbbbb");
-            cancelled.iter().for_each(|number| shop.scheduler.backlog.remove(&task(*number)));
+            for number in &cancelled {
+                shop.scheduler.backlog.remove(&task(*number));
+            }
             shop.submit("f", "b");
             assert_eq!(shop.run(10), "ababababaa", "without {cancelled:?}");
         }

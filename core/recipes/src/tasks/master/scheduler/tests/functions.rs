@@ -115,7 +115,8 @@ fn task_obeys_its_own_limit_and_that_of_its_function() {
     }
     let writes = |action| match action {
         Action::Assign { ready, windows, .. } => {
-            let windows: Vec<_> = windows.into_iter().map(|it| (it.kind, it.record.key)).collect();
+            let windows: Vec<_> =
+                windows.into_iter().map(|write| (write.kind, write.record.key)).collect();
             Some((ready.task.sequence(), windows))
         }
         _ => None,

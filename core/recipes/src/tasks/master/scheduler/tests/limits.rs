@@ -60,15 +60,17 @@ impl Scheduler {
 fn successor(record: WindowRecord, unstarted: &[u32], before: Option<&Scheduler>) -> Scheduler {
     let key_limit = Some(per_minute(3));
     let terms = AssignmentTerms { is_offer: true, key_limit, ..AssignmentTerms::default() };
-    let offer = |n: &u32| {
-        ("a".to_owned(), task(*n), Some(FoundAssignment { terms: terms.clone(), ..found() }))
+    let offer = |n: &u32| ListedAssignment {
+        worker: "a".to_owned(),
+        task: task(*n),
+        found: Some(FoundAssignment { terms: terms.clone(), ..found() }),
     };
     let head = WorkerHead { capacity: 9, records_starts: true, ..WorkerHead::default() };
-    let scan = Scan {
+    let scan = QueueSnapshot {
         workers: [("a".to_owned(), (1, Some(head)))].into(),
         assignments: unstarted.iter().map(offer).collect(),
         windows: vec![record],
-        ..Scan::default()
+        ..QueueSnapshot::default()
     };
     let first = Scheduler::new(Instant::now());
     let before = before.unwrap_or(&first);

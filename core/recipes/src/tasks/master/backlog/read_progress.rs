@@ -2,19 +2,19 @@
 //!
 //! Retention must not delete a result before the master has read the tasks that may need it, and a
 //! master reads the priorities before it starts to assign. A busy backlog always has unread tasks,
-//! so it advances a mark in rounds: each waits for the tasks that were unread when it began.
+//! so it advances in rounds: each waits for the tasks that were unread when it began.
 
 /// The progress of a backlog's reads, in generations.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ReadMarks {
+pub(crate) struct ReadProgress {
     newest: u32,
     /// No task of this or an earlier generation is unread.
     read: u32,
 }
 
-impl ReadMarks {
+impl ReadProgress {
     /// Returns `true` if all tasks that were known at the time of `earlier` have been read.
-    pub(crate) fn has_read(self, earlier: ReadMarks) -> bool {
+    pub(crate) fn has_read(self, earlier: ReadProgress) -> bool {
         is_at_most(earlier.newest, self.read)
     }
 }
@@ -46,12 +46,13 @@ impl Rounds {
     }
 
     /// Begins a new round if the current one has ended. `newest` is the latest generation.
-    pub(super) fn advance(&mut self, newest: u32) -> ReadMarks {
+    pub(super) fn advance(&mut self, newest: u32) -> ReadProgress {
         if self.remaining == 0 {
             self.read = if self.unread == 0 { newest } else { self.target };
-            (self.target, self.remaining) = (newest, self.unread);
+            self.target = newest;
+            self.remaining = self.unread;
         }
-        ReadMarks { newest, read: self.read }
+        ReadProgress { newest, read: self.read }
     }
 }
 
@@ -60,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mark_advances_although_a_task_is_always_unread() {
+    fn progress_advances_although_a_task_is_always_unread() {
         let mut rounds = Rounds::default();
         rounds.on_added();
         let first = rounds.advance(1);

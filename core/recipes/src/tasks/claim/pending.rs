@@ -24,7 +24,7 @@ use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{TaskId, assigned_head};
 
 /// The arguments for claiming one task for one worker.
-pub(super) struct ClaimAttempt {
+pub(super) struct PendingClaim {
     pub(super) client: Client,
     pub(super) layout: Layout,
     pub(super) batcher: Batcher,
@@ -46,7 +46,7 @@ pub(super) enum ClaimOutcome {
     Unregistered,
 }
 
-impl ClaimAttempt {
+impl PendingClaim {
     /// Sends the multi that claims a task, followed by the reads that verify the claim.
     ///
     /// The caller must poll the future to completion, because the requests have already been sent.
@@ -72,7 +72,7 @@ impl ClaimAttempt {
         // The reads would overtake a write that waits for room.
         let verified = (!is_paced).then(|| self.verify(&path));
         async move {
-            let ClaimAttempt { client, layout, worker, task, .. } = &self;
+            let PendingClaim { client, layout, worker, task, .. } = &self;
             let sent = async {
                 written.await?;
                 verified.unwrap_or_else(|| self.verify(&path)).await
@@ -107,7 +107,7 @@ impl ClaimAttempt {
                 }
             }
             let held_task = held_task.batched(&self.batcher);
-            let ClaimAttempt { client, registration, ticket, in_transit, .. } = self;
+            let PendingClaim { client, registration, ticket, in_transit, .. } = self;
             let mut claim = Claim::new(&client, held_task, registration, ticket, in_transit);
             claim.payload = payload;
             Ok(ClaimOutcome::Claimed(Box::new(claim)))
@@ -121,7 +121,7 @@ impl ClaimAttempt {
 
     /// Interprets the error with which the server rejected the claim.
     async fn handle_rejection(&self, error: Error) -> Result<ClaimOutcome, Error> {
-        let ClaimAttempt { client, layout, worker, task, .. } = self;
+        let PendingClaim { client, layout, worker, task, .. } = self;
         match (error.op_index(), error.kind()) {
             (Some(0), Protocol(NoNode)) => Ok(ClaimOutcome::Unregistered),
             (Some(1), Protocol(NoNode | BadVersion)) => Ok(ClaimOutcome::Unavailable),
