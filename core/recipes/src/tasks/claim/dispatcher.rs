@@ -210,6 +210,7 @@ impl Dispatcher {
         if self.requests.is_empty() {
             return Ok(());
         }
+
         self.refresh().await?;
         for request in &self.requests {
             if !self.abilities.contains(&request.abilities) {
@@ -227,9 +228,11 @@ impl Dispatcher {
             // functions that have been paused meanwhile.
             return Ok(());
         }
+
         let creator = self.layout.creator(&self.client).await?;
         self.policy.begin_pass(&self.backlog, Instant::now());
         self.exchange_registrations().await?;
+
         // Start no claim for a cancelled call, because its caller may already be in `settled`.
         // The guard comes first, so that `settled` cannot return between the check and the claim.
         let _in_transit = self.transits.begin();
@@ -498,15 +501,8 @@ impl Dispatcher {
                 if let Some(ready) = ready.as_mut().filter(|ready| ready.head.scheduling.turn > 1) {
                     ready.delay_if_returned();
                 }
-                let has_limit = |ready: &Ready| ready.head.options.limit.is_some();
-                if !self.has_warned_of_limit && ready.as_ref().is_some_and(has_limit) {
-                    self.has_warned_of_limit = true;
-                    tracing::warn!(
-                        %task,
-                        root = layout.root(),
-                        "tasks with a limit cannot be claimed; they wait for a master to assign \
-                         them to a worker"
-                    );
+                if let Some(ready) = &ready {
+                    self.warn_once_of_limit(ready);
                 }
                 if !self.follows_results
                     && ready
@@ -527,6 +523,18 @@ impl Dispatcher {
                     Instant::now(),
                 );
             }
+        }
+    }
+
+    fn warn_once_of_limit(&mut self, ready: &Ready) {
+        if !self.has_warned_of_limit && ready.head.options.limit.is_some() {
+            self.has_warned_of_limit = true;
+            tracing::warn!(
+                task = %ready.task,
+                root = self.layout.root(),
+                "tasks with a limit cannot be claimed; they wait for a master to assign them to a \
+                 worker"
+            );
         }
     }
 

@@ -24,9 +24,9 @@ impl FunctionControls {
     pub(crate) fn new(controls: Controls) -> FunctionControls {
         let mut functions = FunctionControls::default();
         for (name, control) in controls {
-            functions
-                .limits
-                .extend(control.counted_limit(&name).map(|limit| (name.clone(), limit)));
+            if let Some(limit) = control.counted_limit(&name) {
+                functions.limits.insert(name.clone(), limit);
+            }
             if control.is_paused() {
                 functions.paused.insert(name);
             }

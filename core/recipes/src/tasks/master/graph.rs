@@ -179,6 +179,7 @@ impl Graph {
         if inputs.is_empty() {
             return;
         }
+
         let mut pending = 0;
         let mut ready_at = Moment::EARLIEST;
         for &input in &inputs {
@@ -198,6 +199,7 @@ impl Graph {
                 self.set_due(input);
             }
         }
+
         // A cycle through this task also passes through one of its inputs, which has inputs too.
         let may_close_cycle = self.inputs.contains(task)
             && inputs.iter().any(|input| *input == task || self.is_blocked(*input));

@@ -4,28 +4,25 @@
 //! scheduler's actions with many requests in flight.
 
 mod arrivals;
+mod follow;
 mod scan;
 mod unsent;
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::{OptionFuture, join3};
-use futures::stream::{FuturesOrdered, Stream, StreamExt};
+use futures::future::join3;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{
     AddWatchMode, Client, Error, EventKind, SessionState, Stat, Watch, WatchEvent,
 };
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use self::arrivals::Arrivals;
-use self::unsent::Unsent;
-use crate::base::bulk::window;
 use crate::base::events::EventQueue;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::Backoff;
@@ -40,7 +37,7 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::expiry::{Expiry, Policy};
 use crate::tasks::master::failed_tasks::FailedTasks;
 use crate::tasks::master::limiter::WindowWrite;
-use crate::tasks::master::requests::{InFlight, Reply, Requests, is_deposed};
+use crate::tasks::master::requests::{Reply, is_deposed};
 use crate::tasks::master::scheduler::{Action, AssignFailure, Scheduler};
 use crate::tasks::master::schedules::Submitter;
 use crate::tasks::master::strategy::Strategy;
@@ -50,10 +47,6 @@ use crate::tasks::operations::reclaim::Reclaimed;
 use crate::tasks::operations::retention::RetentionSweep;
 use crate::tasks::operations::retention::periods::Periods;
 use crate::tasks::record::{DeadHead, TaskId};
-
-/// The number of replies and actions after which the loop yields. Its thread may also have to send
-/// the heartbeats of every session in the process.
-const WORK_PER_YIELD: usize = 256;
 
 /// The reason why a master's term ended.
 #[derive(Debug)]
@@ -205,111 +198,6 @@ impl LeaderLoop<'_> {
         }
     }
 
-    /// Processes events and replies until the connection is lost or the watch ends, then waits for
-    /// the requests in flight.
-    async fn follow(
-        &self,
-        scheduler: &mut Scheduler,
-        mut watch: QueueWatch<'_>,
-        states: &mut watch::Receiver<SessionState>,
-        mut out: Vec<Action>,
-    ) -> Result<(), TermEnd> {
-        let requests =
-            Requests::new(self.client, self.layout, self.leadership.check(), self.max_attempts);
-        // Requests beyond this window are queued, because `IN_FLIGHT_FULL` would force a new scan.
-        let max_in_flight = window(self.client, usize::MAX);
-        let mut unsent = Unsent::new(self.client, self.layout);
-        let mut in_flight = InFlight::default();
-        // The session paces the fetches itself, and the next scan makes them obsolete. They end in
-        // order, so that no task enters the backlog before an older one of its key.
-        let mut fetches = FuturesOrdered::new();
-        let mut clock = self.clock.subscribe();
-        let mut disconnected = false;
-        let mut work = 0;
-        // Tasks that were submitted during the scan must be ranked together with the listed ones.
-        self.handle_events(scheduler, &mut watch, &mut out);
-        loop {
-            if !disconnected {
-                scheduler.plan(self.strategy, &mut out);
-            }
-            work += out.len() + 1;
-            for action in out.drain(..) {
-                match action {
-                    Action::Emit(event) => self.events.push(event),
-                    Action::Fetch(all) => {
-                        fetches.extend(all.into_iter().map(|(task, generation)| {
-                            let record = watch.arrivals.take(&task);
-                            let bytes = scheduler.backlog.record_size(&task);
-                            requests.fetch(task, generation, record, bytes)
-                        }))
-                    }
-                    action => unsent.push(action),
-                }
-            }
-            let room = if disconnected { 0 } else { max_in_flight - in_flight.len() };
-            unsent.send(room, |creator, action| requests.send(creator, action, &mut in_flight));
-            if disconnected {
-                scheduler.on_disconnected(self.blind_since());
-                fetches.clear();
-                if in_flight.len() == 0 {
-                    return Ok(());
-                }
-            }
-            if work >= WORK_PER_YIELD {
-                work = 0;
-                tokio::task::yield_now().await;
-            }
-            let mut first = None;
-            let mut finding = None;
-            let mut replies = Vec::new();
-            let timer_expired = OptionFuture::from(scheduler.next_timer().map(sleep_until));
-            tokio::select! {
-                biased;
-                _ = states.changed(), if !disconnected => disconnected = true,
-                Some(read) = unsent.read_acl(), if !disconnected => disconnected = read.is_err(),
-                event = watch.events.next_with_data(), if !disconnected => match event {
-                    Some(event) => first = Some(event),
-                    None => disconnected = true,
-                },
-                Some(next) = in_flight.next() => replies.push(next),
-                Some(next) = fetches.next() => replies.push(next),
-                Some(Answer { task, worker }) = self.answers.next(), if !disconnected => {
-                    scheduler.on_answer(&task, worker);
-                }
-                reading = clock.next(scheduler.needs_clock()) => scheduler.follow_clock(&reading),
-                Some(()) = timer_expired, if !disconnected => {}
-                next = watch.hidden.next(), if !disconnected => finding = Some(next),
-            }
-            // Take the other replies that have arrived, so that one plan serves them all.
-            replies.extend(arrived(&mut in_flight).chain(arrived(&mut fetches)));
-            work += replies.len();
-            scheduler.set_now(Instant::now());
-            scheduler.is_muted = self.is_muted.load(Ordering::Relaxed);
-            // The server may have sent watch events before the replies, and they are all queued by
-            // now. Apply them before checking the timers. One of them could be a progress report
-            // that extends a deadline.
-            if let Some((event, record)) = first {
-                self.handle_event(scheduler, &mut watch, &event, record, &mut out);
-            }
-            self.handle_events(scheduler, &mut watch, &mut out);
-            if let Some(finding) = finding {
-                watch.hidden.apply(finding, &mut scheduler.backlog);
-            }
-            scheduler.tick(&mut out);
-            for reply in replies {
-                disconnected |= self.handle_reply(scheduler, reply, &mut out)?;
-            }
-        }
-    }
-
-    /// Returns the time since which the master may have missed events, once it is disconnected.
-    fn blind_since(&self) -> Instant {
-        let last_contact = Instant::from_std(self.client.last_contact());
-        // An idle client pings after a third of the timeout, so a longer silence was an outage.
-        let was_silent = last_contact.elapsed() > self.client.session_timeout() / 2;
-        if was_silent { last_contact } else { Instant::now() }
-    }
-
     /// Handles the events that are queued.
     fn handle_events(
         &self,
@@ -383,7 +271,9 @@ impl LeaderLoop<'_> {
             Reply::ControlsRead(outcome) => {
                 let controls = self.classify_outcome(outcome, &self.layout.functions())?.value;
                 // If the read has failed, a new scan reads the controls.
-                Ok(controls.map(|controls| scheduler.on_controls_read(controls)).is_none())
+                let Some(controls) = controls else { return Ok(true) };
+                scheduler.on_controls_read(controls);
+                Ok(false)
             }
             Reply::WorkerRead { worker, outcome } => {
                 let Classified { value: head, disconnected } =
@@ -557,6 +447,8 @@ impl LeaderLoop<'_> {
                 _ => {}
             }
         }
+
+        // The indices are those of the multi in `Requests::assign`.
         Ok(Some(match (error.op_index(), error.kind()) {
             (Some(1), Protocol(NoNode)) => AssignFailure::WorkerGone,
             (Some(2), Protocol(NoNode)) => AssignFailure::TaskGone,
@@ -568,11 +460,6 @@ impl LeaderLoop<'_> {
             }
         }))
     }
-}
-
-/// Returns the replies that can be taken without waiting, up to [`WORK_PER_YIELD`].
-fn arrived(replies: &mut (impl Stream<Item = Reply> + Unpin)) -> impl Iterator<Item = Reply> {
-    std::iter::from_fn(|| replies.next().now_or_never().flatten()).take(WORK_PER_YIELD)
 }
 
 fn deposed() -> TermEnd {

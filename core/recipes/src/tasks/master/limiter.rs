@@ -298,7 +298,11 @@ impl Limiter {
     pub(crate) fn on_completed(&mut self, task: &TaskId, now: Instant) {
         self.on_started(task, now);
         match self.assigned.remove(task) {
-            Some(assignment) => assignment.keys().for_each(|key| self.free_slot(key)),
+            Some(assignment) => {
+                for key in assignment.keys() {
+                    self.free_slot(key);
+                }
+            }
             None => self.on_returned(task),
         }
     }

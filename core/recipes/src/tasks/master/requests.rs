@@ -252,6 +252,8 @@ impl<'a> Requests<'a> {
         windows: &[WindowWrite],
     ) -> PendingWrite {
         let mut head = assigned_head(&ready.head, now(self.client));
+
+        // `assigned_head` clears the kind of assignment, which the scheduler has just chosen.
         head.scheduling.offer = ready.head.scheduling.offer;
         head.scheduling.ordinary = ready.head.scheduling.ordinary;
         if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt) && head.options.max == Some(1) {
@@ -259,6 +261,10 @@ impl<'a> Requests<'a> {
             head.scheduling.ordinary = true;
         }
         head.options.exclusive &= !is_planted(self.client, Failpoint::OutageIgnoresSuccessors);
+
+        // One multi moves the task and updates its rate limits, so a crash cannot separate them.
+        // It fails if this master is deposed, the worker has left or the task has changed.
+        // `is_deposed` and `classify_assign_error` tell these apart by the operation's index.
         let assignment = self.layout.assignment(worker, &ready.task);
         let removal = [
             self.check.clone(),

@@ -331,9 +331,9 @@ impl Scheduler {
         if self.is_owner(worker, task) {
             self.deadlines.remove(task);
             if self.backlog.contains(task) {
-                drop(self.owners.remove(task))
+                self.owners.remove(task);
             } else {
-                self.owners.set_former(task)
+                self.owners.set_former(task);
             }
         }
     }
@@ -547,6 +547,7 @@ impl Scheduler {
                 state.vacate(&ready.task);
             }
         }
+
         match &failure {
             None => {
                 self.rejections = Rejections::default();
@@ -564,6 +565,9 @@ impl Scheduler {
                 );
             }
         }
+
+        // Events are applied before replies, so the task may already have left the backlog or have
+        // returned to it. This reply says nothing about a later generation.
         if !self.backlog.is_current(&ready.task, ready.generation) {
             return;
         }

@@ -252,6 +252,7 @@ impl Workers {
         let lane = &candidate.lane;
         let capable = states.iter().filter(|(_, state)| state.is_capable(lane, groups));
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
+
         // A task that avoids no worker only needs to know whether a full one is healthy.
         let needs_all = lane.is_retry() || !ready.head.scheduling.from.is_empty();
         let healthy = capable.clone().find(|(_, state)| !state.throttle.is_failing(now));
@@ -260,10 +261,12 @@ impl Workers {
         let capable = full.into_iter().chain(capable).map(|(id, state)| {
             (id.as_str(), state.throttle.health(state.load(), now), (id.as_str(), state))
         });
+
         // Before a suspect starts next to other tasks, it may take an idle worker that it avoids.
         let is_overdue = reservations.get(lane).is_some_and(|reserved| reserved.is_overdue(now));
         let is_patient = waited < RETRY_PATIENCE && !is_overdue;
         let mut pool = acceptable(capable, &ready.head, is_patient);
+
         let function = lane.needs.function();
         pool.retain(|(_, (_, state))| state.has_process_for(function, lane.needs_own_process));
         if lane.is_isolated() {
@@ -278,6 +281,7 @@ impl Workers {
             });
         }
         pool.retain(|(_, (_, state))| state.downloads.admits(ready.payload.len()));
+
         // A task only waits at a busy worker if no other worker can start it at once.
         if !prefer(&mut pool, WorkerState::has_free_slot) && !pool.is_empty() {
             *awaits_slot |= ready.payload.len() > MAX_PREFETCHED_PAYLOAD;

@@ -91,8 +91,11 @@ impl Worker {
                         starts.push(async move { started.await.ok().map(|()| slot) });
                     }
                     Some(WorkerEvent::Revoked { token, .. }) => {
-                        let lost = running.values().filter(|entry| entry.slot.assignment.token == token);
-                        for entry in lost { entry.abort.abort(); }
+                        for entry in running.values() {
+                            if entry.slot.assignment.token == token {
+                                entry.abort.abort();
+                            }
+                        }
                     }
                     Some(_) => {}
                 },

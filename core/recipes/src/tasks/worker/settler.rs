@@ -124,7 +124,7 @@ impl Settler {
                     Ok(()) => self.finish_batch(requests),
                     Err(error) => {
                         // A rejection does not say which of the settlements would succeed alone.
-                        let doubt = Some(error).filter(|error| classify(error) != ErrorClass::Rejected);
+                        let doubt = (classify(&error) != ErrorClass::Rejected).then_some(error);
                         let again = |request| self.settle_alone(request, doubt.clone());
                         singles.extend(requests.into_iter().map(again));
                     }
@@ -144,6 +144,8 @@ impl Settler {
                 lock(&self.held_tasks.recent_results).insert(held_task, result);
             }
         }
+
+        // The table changes first, so that a caller that has its reply finds the task gone.
         self.held_tasks.update(|table| {
             for request in &requests {
                 table.finish_settlement(&request.held_task, false);
@@ -159,25 +161,39 @@ impl Settler {
     async fn settle_alone(&self, request: SettlementRequest, doubt: Option<Error>) {
         let SettlementRequest { held_task, client, settlement, on_rejection, reply } = request;
         let outcome = self.settle(&held_task, &client, &settlement, doubt).await;
-        let mut rejection = outcome.clone().err().filter(is_rejection);
+
+        let rejection = outcome.as_ref().err().filter(|error| is_rejection(error));
+        let mut is_kept = rejection.is_some();
         if on_rejection == OnRejection::Fail
-            && let Some(failure) = rejection.as_ref().map(failure_for)
+            && let Some(failure) = rejection.map(failure_for)
             && !*self.stopped.borrow()
         {
-            self.held_tasks.update(|table| table.record_outcome(&held_task.task, &failure));
-            self.held_tasks.announce_failure(&held_task, &failure);
-            let failing = Box::pin(self.settle(&held_task, &client, &failure, None));
-            rejection = failing.await.err().filter(is_rejection).inspect(|error| {
-                let task = &held_task.task;
-                let effect = "it is held until the worker stops";
-                tracing::warn!(%error, %task, "cannot fail a task; {effect}");
-            });
+            is_kept = self.fail_instead(&held_task, &client, &failure).await.is_some();
         }
-        self.held_tasks.update(|table| table.finish_settlement(&held_task, rejection.is_some()));
+
+        // The table changes before the reply, so that the caller can settle a kept task again.
+        self.held_tasks.update(|table| table.finish_settlement(&held_task, is_kept));
         if let Some(reply) = reply {
             // The caller may have stopped waiting.
             drop(reply.send(outcome));
         }
+    }
+
+    /// Fails an attempt whose result has been rejected. Returns the error if that is rejected too.
+    async fn fail_instead(
+        &self,
+        held_task: &HeldTask,
+        client: &Client,
+        failure: &Settlement,
+    ) -> Option<Error> {
+        self.held_tasks.update(|table| table.record_outcome(&held_task.task, failure));
+        self.held_tasks.announce_failure(held_task, failure);
+        let failing = Box::pin(self.settle(held_task, client, failure, None));
+        failing.await.err().filter(is_rejection).inspect(|error| {
+            let task = &held_task.task;
+            let effect = "it is held until the worker stops";
+            tracing::warn!(%error, %task, "cannot fail a task; {effect}");
+        })
     }
 
     /// Settles a task, using the session in which the worker received the task.

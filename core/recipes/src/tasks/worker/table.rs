@@ -304,7 +304,7 @@ impl TaskTable {
         self.select(|entry| matches!(entry.stage, Stage::Running))
     }
 
-    /// Moves an entry to a new stage, and returns it.
+    /// Moves an entry to a new stage, keeps the sets of the stages in step, and returns the entry.
     fn advance(&mut self, task: &TaskId, stage: Stage) -> Option<&mut Entry> {
         let entry = self.entries.get_mut(task)?;
         let key = entry.key();
@@ -384,6 +384,8 @@ impl TaskTable {
         self.entries.get(task).filter(|entry| !entry.settling)?;
         self.refuse(task);
         let entry = self.entries.remove(task)?;
+
+        // A running handler outlives its entry, and keeps its slot until it returns.
         let Stage::Running = entry.stage else { return None };
         let is_hidden = is_planted(&entry.client, Failpoint::HideRevokedHandlers);
         let limit_keys = entry.held_task.head.limit_keys().map(|key| key.filter(|_| !is_hidden));
@@ -448,10 +450,15 @@ impl TaskTable {
     ) -> Option<(Arc<HeldTask>, Client)> {
         let entry = self.entries.get(task).filter(|entry| entry.is_open(token));
         entry.filter(|entry| !matches!(entry.stage, Stage::Waiting))?;
+
+        // A task that is not running yet must not reach a handler during its settlement.
         self.refuse(task);
         let entry = self.entries.get_mut(task)?;
         entry.settling = true;
         self.replies.on_sent(Instant::now());
+
+        // If the task returns to the queue, this flag tells the master that its start does not
+        // count against a rate limit, and that an ordinary task may stay ordinary.
         let is_running = matches!(entry.stage, Stage::Running) && !entry.is_queued;
         Arc::make_mut(&mut entry.held_task).head.scheduling.unstarted = !is_running;
         Some((entry.held_task.clone(), entry.client.clone()))

@@ -178,7 +178,7 @@ impl WorkerLoop {
         loop {
             let own = registration.path().to_owned();
             let czxid = registration.czxid();
-            let failed = tokio::select! {
+            let (reason, failed) = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => break self.shut_down(&mut registration).await,
                 reason = self.wait_for_session_loss() => (reason, None),
@@ -193,7 +193,7 @@ impl WorkerLoop {
                 never = self.settle_interrupted() => match never {},
                 never = self.layout.renew_acl(&self.client) => match never {},
             };
-            let (reason, failed) = failed;
+
             self.revoke_all(&reason);
             if let Some(error) = failed.filter(|error| classify(error) == ErrorClass::Rejected) {
                 break Err(error);
@@ -203,6 +203,7 @@ impl WorkerLoop {
             if is_leaving && self.held_tasks.read(TaskTable::is_empty) {
                 break self.finish_shutdown(registration.remove()).await;
             }
+
             let renewed = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => {
@@ -358,6 +359,7 @@ impl WorkerLoop {
             registration.mark_removed();
             return Ok(true);
         };
+
         let names = none_if_missing(self.client.get_children(&parent).await)?.unwrap_or_default().0;
         let mut has_foreign = names.iter().any(|name| TaskId::parse(name).is_none());
         let tasks: Vec<TaskId> = names.iter().filter_map(|name| TaskId::parse(name)).collect();
@@ -371,6 +373,7 @@ impl WorkerLoop {
             registration.remove().await?;
             return Ok(true);
         }
+
         // If the master has assigned another task, this multi fails. The worker then stays
         // registered and can return that task to the queue.
         let both = vec![

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Action, READY_BYTES, Scheduler};
 use crate::tasks::master::assignment_request::Choice;
-use crate::tasks::master::backlog::{Candidate, LaneId, Selection};
+use crate::tasks::master::backlog::{Candidate, LaneId, ReadProgress, Selection};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
@@ -44,29 +44,20 @@ impl Scheduler {
                 out.push(Action::ReadControls);
             }
         }
+
         let is_assigned = |task: &TaskId| self.owners.current(task).is_some();
         let steps = self.graph.next_steps(&mut self.backlog, is_assigned, self.now);
         out.extend(steps.into_iter().map(Action::RunStep));
         self.apply_limits();
         self.requests.retain(|task, generation| self.backlog.is_current(task, generation));
         self.workers.retain_reservations(|lane| self.backlog.is_open(lane));
+
         self.replan_at = None;
         let read_progress = self.backlog.read_progress();
         if !self.is_paused && !self.workers.states.is_empty() {
-            let (known, deadline) =
-                *self.ranking.get_or_insert((read_progress, self.now + MAX_RANKING_DELAY));
-            if self.now < deadline
-                && (!read_progress.has_read(known) || self.backlog.awaits_payloads())
-            {
-                self.replan_at = Some(deadline);
-            } else if self.rejections.has_elapsed(self.now) {
-                self.ranking = Some((known, self.now));
-                self.assign_ready(strategy, out);
-                if self.workers.finish_rounds() {
-                    self.assign_ready(strategy, out);
-                }
-            }
+            self.assign_once_ranked(read_progress, strategy, out);
         }
+
         for name in self.unknown_functions.check(&self.backlog, self.now) {
             tracing::warn!(name, "no worker has a function with this name; its tasks are waiting");
         }
@@ -78,6 +69,30 @@ impl Scheduler {
         let fetches = self.backlog.next_reads(READY_BYTES);
         if !fetches.is_empty() {
             out.push(Action::Fetch(fetches));
+        }
+    }
+
+    /// Assigns tasks, unless the scheduler must first read the backlog or wait after a rejection.
+    fn assign_once_ranked(
+        &mut self,
+        read_progress: ReadProgress,
+        strategy: Option<&dyn Strategy>,
+        out: &mut Vec<Action>,
+    ) {
+        // Only the tasks that were known when the ranking began are awaited. A busy queue always
+        // has newer ones that are unread.
+        let (known, deadline) =
+            *self.ranking.get_or_insert((read_progress, self.now + MAX_RANKING_DELAY));
+        if self.now < deadline && (!read_progress.has_read(known) || self.backlog.awaits_payloads())
+        {
+            self.replan_at = Some(deadline);
+        } else if self.rejections.has_elapsed(self.now) {
+            // With its deadline in the past, this ranking delays no later pass.
+            self.ranking = Some((known, self.now));
+            self.assign_ready(strategy, out);
+            if self.workers.finish_rounds() {
+                self.assign_ready(strategy, out);
+            }
         }
     }
 
@@ -98,6 +113,7 @@ impl Scheduler {
         let mut selection = self.selection.take().unwrap_or_default();
         selection.begin(&self.backlog, self.workers.groups_with_room());
         self.rank(&mut selection);
+
         let mut assigned = 0;
         // While a task's payload is fetched, later tasks must not use up the room of its key.
         let mut fetching = BTreeSet::new();
@@ -114,6 +130,9 @@ impl Scheduler {
                 Match::Worker(worker) => {
                     self.assign(&mut selection, &candidate, &worker, out);
                     assigned += 1;
+
+                    // The assignment may have filled its worker or a limit, so the ranking
+                    // must be renewed before the next candidate.
                     if self.apply_limits() {
                         selection.begin(&self.backlog, self.workers.groups_with_room());
                     } else if self.backlog.has_served_tasks() && !self.workers.has_room(&worker) {
@@ -207,6 +226,9 @@ impl Scheduler {
         let Some(mut ready) = selection.take(&mut self.backlog, candidate, state.group) else {
             return;
         };
+
+        // An ordinary assignment runs at once, and an offer only after its start is recorded. A
+        // worker that supports neither receives an assignment that counts as started.
         let supports = |flag: fn(&WorkerHead) -> bool| state.head.as_ref().is_some_and(flag);
         let function_limit = self.functions.limit(lane.needs.function());
         let is_ordinary = function_limit.is_none()
@@ -215,6 +237,9 @@ impl Scheduler {
         ready.head.options.exclusive |= function_limit.is_some_and(|limit| limit.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary && supports(|head| head.records_starts);
+
+        // The task counts against its worker and its limits before the multi is sent, so that the
+        // next candidate cannot take the same room. `on_assign_reply` undoes this on a rejection.
         let turn = ready.head.scheduling.next_turn();
         let generation = ready.generation;
         let terms = AssignmentTerms { turn, generation, ..AssignmentTerms::from(&*ready.head) };

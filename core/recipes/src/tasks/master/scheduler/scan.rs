@@ -106,28 +106,18 @@ impl Scheduler {
         scheduler.backlog.forget_unlisted();
         let gap = before.disconnected_at.map(|since| now.duration_since(since));
         scheduler.graph.pins().set_read_progress(scheduler.backlog.read_progress());
+
+        // The limiter must know the assignments before it is restored, because it treats those
+        // that only `before` has as ended.
         for ListedAssignment { worker, task, found } in &scan.assignments {
             let Some(FoundAssignment { terms, .. }) = found else { continue };
             scheduler.graph.on_assigned(task, &terms.links, now);
             scheduler.adopt(task, worker, terms, terms.is_offer);
         }
         scheduler.limiter.restore(&scan.windows, &before.limiter, now);
-        for (worker, (_, head)) in &scan.workers {
-            if let Some(head) = head {
-                scheduler.limiter.set_lingering(worker, &head.lingering);
-            }
-            let known = before.workers.states.get(worker);
-            let throttle = known.map(|state| state.throttle).unwrap_or_default();
-            let state = WorkerState { head: head.clone(), throttle, ..WorkerState::default() };
-            scheduler.workers.states.insert(worker.clone(), state);
-            if known.is_none() {
-                out.push(Action::Emit(MasterEvent::WorkerJoined { worker: worker.clone() }));
-            }
-        }
-        let has_left = |worker: &&String| !scan.workers.contains_key(*worker);
-        for worker in before.workers.states.keys().filter(has_left) {
-            out.push(Action::Emit(MasterEvent::WorkerLeft { worker: worker.clone() }));
-        }
+
+        // The workers come first, because `track` ignores the assignment of an unknown worker.
+        scheduler.restore_workers(&scan.workers, before, out);
         for ListedAssignment { worker, task, found } in scan.assignments {
             // If an assignment predates the worker's registration, it belongs to an earlier worker
             // that had the same ID.
@@ -151,6 +141,7 @@ impl Scheduler {
                 scheduler.add_orphan(worker, task, out);
             }
         }
+
         let orphaned: BTreeSet<&String> = scheduler.orphans.iter().map(|(from, _)| from).collect();
         let is_abandoned =
             |name: &String| !scan.workers.contains_key(name) && !orphaned.contains(name);
@@ -158,15 +149,47 @@ impl Scheduler {
         if !workers.is_empty() {
             out.push(Action::DeleteAssignmentParents { workers });
         }
-        let orphans: BTreeSet<&TaskId> = scheduler.orphans.iter().map(|(_, task)| task).collect();
+
+        scheduler.read_missed_outcomes(before, out);
+        scheduler
+    }
+
+    /// Adds the live workers, and reports those that have joined or left since `before`.
+    fn restore_workers(
+        &mut self,
+        workers: &BTreeMap<String, (i64, Option<WorkerHead>)>,
+        before: &Scheduler,
+        out: &mut Vec<Action>,
+    ) {
+        for (worker, (_, head)) in workers {
+            if let Some(head) = head {
+                self.limiter.set_lingering(worker, &head.lingering);
+            }
+            let known = before.workers.states.get(worker);
+            let throttle = known.map(|state| state.throttle).unwrap_or_default();
+            let state = WorkerState { head: head.clone(), throttle, ..WorkerState::default() };
+            self.workers.states.insert(worker.clone(), state);
+            if known.is_none() {
+                out.push(Action::Emit(MasterEvent::WorkerJoined { worker: worker.clone() }));
+            }
+        }
+
+        let has_left = |worker: &&String| !workers.contains_key(*worker);
+        for worker in before.workers.states.keys().filter(has_left) {
+            out.push(Action::Emit(MasterEvent::WorkerLeft { worker: worker.clone() }));
+        }
+    }
+
+    /// Asks for the outcome of each task that was assigned in `before`, and is now neither assigned
+    /// nor waiting. The assignments must have been restored first.
+    fn read_missed_outcomes(&mut self, before: &Scheduler, out: &mut Vec<Action>) {
+        let orphans: BTreeSet<&TaskId> = self.orphans.iter().map(|(_, task)| task).collect();
         for (task, worker) in before.owners.iter() {
-            let known =
-                scheduler.owners.current(task).is_some() || scheduler.backlog.contains(task);
+            let known = self.owners.current(task).is_some() || self.backlog.contains(task);
             if !known && !orphans.contains(task) {
-                scheduler.pending_outcomes.insert(task.clone());
+                self.pending_outcomes.insert(task.clone());
                 out.push(Action::ReadOutcome { worker: worker.clone(), task: task.clone() });
             }
         }
-        scheduler
     }
 }

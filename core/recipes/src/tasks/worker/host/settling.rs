@@ -115,15 +115,20 @@ impl HostHandle {
         let task = held.task();
         let token = held.token();
         self.update_in_batch(|table| {
+            // This must precede `free_slot`, because only a task whose handler still has its slot
+            // can be resumed.
             if table.has_interrupted()
                 && matches!(settlement, Settlement::Done(_) | Settlement::Forwarded(_))
             {
                 table.resume(task, token);
             }
+
+            // The handler has returned, so its slot is freed even if the task has been revoked.
             table.free_slot(task, token);
             let Some((held_task, client)) = table.begin_settlement(task, token) else {
                 return false;
             };
+
             table.record_outcome(task, &settlement);
             self.held_tasks.announce_failure(&held_task, &settlement);
             let request = SettlementRequest { held_task, client, settlement, on_rejection, reply };

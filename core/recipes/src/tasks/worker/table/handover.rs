@@ -65,6 +65,8 @@ impl TaskTable {
                 return Some(Handover::Probe);
             }
         }
+
+        // The slot has a deadline until `admit`, so that a host that blocks loses the task.
         let key = self.ready.first().filter(|_| !self.is_stalled)?.clone();
         let is_first = self.handed.is_empty();
         let entry = self.advance(&key.1, Stage::Handed)?;

@@ -43,6 +43,9 @@ impl TaskTable {
     /// in which case the application must be notified.
     pub(crate) fn cancel(&mut self, task: &TaskId) -> Option<i64> {
         self.entries.get(task).filter(|entry| entry.is_open(None))?;
+
+        // `interrupt_task` bypasses `advance`, so a task that is not running must first leave the
+        // set of its stage.
         self.refuse(task);
         // The mark takes the place of any settlement.
         self.interrupt_task(task, Settlement::Returned)

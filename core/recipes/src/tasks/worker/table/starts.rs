@@ -88,6 +88,8 @@ impl TaskTable {
         })
     }
 
+    /// Asks the worker loop for what a task still needs before its handler may run: its inputs and
+    /// its start record. The caller must give the task a slot.
     pub(super) fn start(&mut self, task: &TaskId, waiter: Option<oneshot::Sender<()>>) {
         let runs_first = self.may_run_first(task);
         let Some(entry) = self.entries.get_mut(task) else { return };
@@ -95,6 +97,8 @@ impl TaskTable {
             entry.inputs = InputState::Reading;
             self.unread.push(Arc::clone(&entry.held_task));
         }
+
+        // If the handler runs first, `check_handlers` decides later whether it needs a record.
         self.is_watched |= runs_first;
         self.has_new_work |= !runs_first || !self.unread.is_empty();
         let stage =
@@ -115,6 +119,9 @@ impl TaskTable {
     /// it, and applies the deadlines of a host. Returns the time of the next check, if any.
     pub(crate) fn check_handlers(&mut self, now: Instant) -> Option<Instant> {
         self.expire_offers(now);
+
+        // A task whose handler has not been called keeps the checks going, but it counts from
+        // `now`, so it never makes the record due.
         let is_pending = |entry: &&Entry| {
             let is_unrecorded = entry.is_started() && !entry.is_recorded && !entry.settling;
             is_unrecorded || matches!(entry.stage, Stage::Handed)
@@ -123,6 +130,7 @@ impl TaskTable {
         let oldest =
             pending.map(|entry| if entry.is_unrecorded() { entry.since } else { now }).min();
         self.is_watched = oldest.is_some();
+
         let due_at = oldest? + RECORD_DELAY;
         if due_at <= now && !std::mem::replace(&mut self.is_record_due, true) {
             self.has_new_work = true;

@@ -12,7 +12,8 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use pinfold_client::{
-    AddWatchMode, Client, Error, ErrorKind, EventKind, MultiOp, SessionState, Stat, WatchEvent,
+    AddWatchMode, Client, Error, ErrorKind, EventKind, MultiOp, SessionState, Stat, Watch,
+    WatchEvent,
 };
 use pinfold_system::internal::lock;
 use tokio::sync::watch;
@@ -69,35 +70,11 @@ impl WorkerLoop {
         let parent = self.layout.assignments(&self.options.id);
         let mode = AddWatchMode::PersistentRecursive;
         let mut watch = self.client.add_watch_with_data(&parent, mode).await?;
-        // The parent znode may be missing if a previous worker with this ID deleted it on shutdown.
-        // The master recreates it.
-        let starts = StartRecord::read(&self.client, &self.layout, &self.options.id);
-        let listed =
-            none_if_missing(self.client.get_children(&parent).await)?.unwrap_or_default().0;
-        let listed: HashSet<TaskId> =
-            listed.iter().filter_map(|name| TaskId::parse(name)).collect();
-        let mut reads = PendingReads {
-            worker: self,
-            registered,
-            starts: StartWriter::new(starts.await?),
-            fetches: Fetches::new(),
-            latest: BTreeMap::new(),
-            changed: BTreeSet::new(),
-            created_zxid: None,
-            revoked: VecDeque::new(),
-            count: 0,
-            answered: 0,
-        };
-        let open = self.held_tasks.read(TaskTable::open_tasks);
-        for task in open.into_iter().filter(|task| !listed.contains(task)) {
-            reads.revoke(task);
-        }
-        let mut listed: Vec<TaskId> = listed.into_iter().collect();
-        listed.sort_unstable();
-        for task in listed {
-            reads.read_assignment(task);
-        }
-        let last_listed = reads.count;
+        let mut reads = self.list_assignments(&parent, registered).await?;
+        let last_listed = reads.queued;
+
+        // At most one write of the start record is in flight, because each checks the version that
+        // the previous one has left.
         let mut writes = FuturesUnordered::new();
         loop {
             // A start record describes every older assignment, so they must all have been read.
@@ -109,13 +86,14 @@ impl WorkerLoop {
                 let client = self.client.clone();
                 tokio::spawn(resolve_inputs(held_tasks, client, held_task, registered));
             }
+
             let mut fetched = Vec::new();
             let mut written = None;
             tokio::select! {
                 biased;
                 _ = states.changed() => return Ok(()),
                 event = watch.next_with_data() => match event {
-                    Some(event) => reads.handle_event(event),
+                    Some((event, node)) => reads.handle_event(&event, node),
                     None => return Ok(()),
                 },
                 Some(next) = writes.next() => written = Some(next?),
@@ -123,27 +101,49 @@ impl WorkerLoop {
                 () = self.held_tasks.starting.notified() => {}
             }
             fetched.extend(std::iter::from_fn(|| reads.fetches.next().now_or_never().flatten()));
-            // All watch events that the server sent before the replies are queued by this point.
-            // Apply them before handling the replies.
-            while let Some(event) = watch.try_next_with_data() {
-                reads.handle_event(event);
-            }
-            while let Some(task) = reads.changed.pop_first() {
-                reads.read_assignment(task);
-            }
+
+            // All events that the server sent before the replies are queued by now. They come
+            // first, so that no reply adds or starts a task that is known to be revoked.
+            reads.handle_queued_events(&mut watch);
             if let Some(outcome) = written {
                 reads.on_starts_written(outcome);
             }
-            for fetched in fetched {
-                match fetched {
-                    Fetched::Assignment(task, count, outcome) => {
-                        reads.on_assignment_read(task, count, none_if_unreadable(outcome)?);
-                    }
-                    Fetched::Revocation(cause, reason) => reads.emit_revocation(cause, reason),
-                    Fetched::Rejected(outcome) => reads.on_rejected(outcome)?,
-                }
+            for reply in fetched {
+                reads.on_fetched(reply)?;
             }
         }
+    }
+
+    /// Lists the assignments under `parent`, revokes the held tasks that are not among them, and
+    /// begins to read the listed ones.
+    async fn list_assignments(
+        &self,
+        parent: &str,
+        registered: i64,
+    ) -> Result<PendingReads<'_>, Error> {
+        // The parent znode may be missing if a previous worker with this ID deleted it on shutdown.
+        // The master recreates it.
+        let starts = StartRecord::read(&self.client, &self.layout, &self.options.id);
+        let (names, _) =
+            none_if_missing(self.client.get_children(parent).await)?.unwrap_or_default();
+        let listed: HashSet<TaskId> = names.iter().filter_map(|name| TaskId::parse(name)).collect();
+        let (record, version) = starts.await?;
+        let mut reads = PendingReads::new(self, registered, StartWriter::new(record, version));
+
+        for task in self.held_tasks.read(TaskTable::open_tasks) {
+            if !listed.contains(&task) {
+                reads.revoke(task);
+            }
+        }
+
+        // A task that is already held is read too. While there was no watch, it may have been
+        // cancelled, or revoked and assigned again.
+        let mut listed: Vec<TaskId> = listed.into_iter().collect();
+        listed.sort_unstable();
+        for task in listed {
+            reads.read_assignment(task);
+        }
+        Ok(reads)
     }
 }
 
@@ -162,6 +162,7 @@ async fn resolve_inputs(
         Err(Unresolved::Interrupted(_)) => return,
         Err(Unresolved::Ended(settlement)) => settlement,
     };
+
     let task = &held_task.task;
     let token = Some(held_task.czxid);
     if held_tasks.update(|table| table.begin_settlement(task, token)).is_none() {
@@ -179,12 +180,13 @@ async fn resolve_inputs(
 /// were sent.
 enum Fetched {
     /// An assignment that was read, with the serial number of the read.
-    Assignment(TaskId, u64, Result<(Bytes, Stat), Error>),
+    Assignment { task: TaskId, number: u64, outcome: Result<(Bytes, Stat), Error> },
     /// The cause and reason for the oldest pending revocation.
     Revocation(Cause, String),
     /// The result of declining or dead-lettering an assignment that this worker cannot run.
     Rejected(Result<(), Error>),
 }
+
 type Fetches = FuturesOrdered<Pin<Box<dyn Future<Output = Fetched> + Send>>>;
 
 /// Tracks the reads of new assignments and of revocation reasons during one connection.
@@ -205,7 +207,7 @@ struct PendingReads<'a> {
     /// response to a read that fetches the reason for its revocation.
     revoked: VecDeque<(TaskId, i64)>,
     /// The number of the last read that was queued.
-    count: u64,
+    queued: u64,
     /// The number of the last read that was answered.
     answered: u64,
 }
@@ -223,8 +225,33 @@ impl Drop for PendingReads<'_> {
     }
 }
 
-impl PendingReads<'_> {
-    fn handle_event(&mut self, (event, node): (WatchEvent, Option<(Bytes, Stat)>)) {
+impl<'a> PendingReads<'a> {
+    fn new(worker: &'a WorkerLoop, registered: i64, starts: StartWriter) -> PendingReads<'a> {
+        PendingReads {
+            worker,
+            registered,
+            starts,
+            fetches: Fetches::new(),
+            latest: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            created_zxid: None,
+            revoked: VecDeque::new(),
+            queued: 0,
+            answered: 0,
+        }
+    }
+
+    /// Handles the queued events, and then reads each changed assignment once.
+    fn handle_queued_events(&mut self, watch: &mut Watch) {
+        while let Some((event, node)) = watch.try_next_with_data() {
+            self.handle_event(&event, node);
+        }
+        while let Some(task) = self.changed.pop_first() {
+            self.read_assignment(task);
+        }
+    }
+
+    fn handle_event(&mut self, event: &WatchEvent, node: Option<(Bytes, Stat)>) {
         let Some(QueueNode::Assignment(_, task)) = self.worker.layout.parse_path(&event.path)
         else {
             return;
@@ -251,7 +278,7 @@ impl PendingReads<'_> {
 
     fn on_created(&mut self, task: TaskId, node: Option<(Bytes, Stat)>) {
         match node {
-            Some((data, stat)) if self.answered == self.count => {
+            Some((data, stat)) if self.answered == self.queued => {
                 self.add_assignment(task, &data, &stat);
             }
             // A start record covers all older assignments, so none may overtake a pending read.
@@ -262,6 +289,17 @@ impl PendingReads<'_> {
 
     fn knows_marks(&self) -> bool {
         self.worker.held_tasks.outlasts_outages.load(Ordering::Relaxed)
+    }
+
+    fn on_fetched(&mut self, fetched: Fetched) -> Result<(), Error> {
+        match fetched {
+            Fetched::Assignment { task, number, outcome } => {
+                self.on_assignment_read(task, number, none_if_unreadable(outcome)?);
+            }
+            Fetched::Revocation(cause, reason) => self.emit_revocation(cause, reason),
+            Fetched::Rejected(outcome) => self.on_rejected(outcome)?,
+        }
+        Ok(())
     }
 
     fn on_starts_written(&mut self, outcome: StartOutcome) {
@@ -354,17 +392,17 @@ impl PendingReads<'_> {
         task: TaskId,
         read: impl Future<Output = Result<(Bytes, Stat), Error>> + Send + 'static,
     ) {
-        self.count += 1;
-        let count = self.count;
-        self.latest.insert(task.clone(), count);
-        self.fetches.push_back(Box::pin(
-            read.map(move |outcome| Fetched::Assignment(task, count, outcome)),
-        ));
+        self.queued += 1;
+        let number = self.queued;
+        self.latest.insert(task.clone(), number);
+        let fetch = read.map(move |outcome| Fetched::Assignment { task, number, outcome });
+        self.fetches.push_back(Box::pin(fetch));
     }
 
-    fn on_assignment_read(&mut self, task: TaskId, count: u64, found: Option<(Bytes, Stat)>) {
-        self.answered = count;
-        if self.latest.get(&task) == Some(&count) {
+    fn on_assignment_read(&mut self, task: TaskId, number: u64, found: Option<(Bytes, Stat)>) {
+        self.answered = number;
+        // The reply is obsolete if the assignment has since been deleted or is being read again.
+        if self.latest.get(&task) == Some(&number) {
             self.latest.remove(&task);
             if let Some((data, stat)) = found {
                 self.add_assignment(task, &data, &stat);
@@ -372,13 +410,17 @@ impl PendingReads<'_> {
         }
     }
 
+    /// Accepts an assignment, unless it belongs to a previous worker or this one cannot run it.
     fn add_assignment(&mut self, task: TaskId, data: &Bytes, stat: &Stat) {
+        // The writer must learn of every unstarted assignment, even one that never reaches the
+        // table. Otherwise, the record of a later start would cover it too.
         if stat.czxid <= self.registered {
             return self.starts.inherit(task, stat.czxid);
         }
         if !self.worker.held_tasks.read(|table| table.is_recorded(&task, stat.czxid)) {
             self.starts.insert(task.clone(), stat.czxid);
         }
+
         let (head, payload) = match decode::<TaskHead>(data) {
             Ok(record) => record,
             Err(reason) => return self.dead_letter_unreadable(&task, data, stat, reason),
@@ -389,18 +431,30 @@ impl PendingReads<'_> {
         if !held_task.head.options.needs.function_is_in(&worker.options.abilities) {
             return self.decline(held_task);
         }
-        let marked = held_task.head.mark().map(|mark| mark.reason.clone());
+        self.hold(task, held_task);
+    }
+
+    /// Adds a task to the table, and stops its handler if the assignment has a cancellation mark.
+    fn hold(&self, task: TaskId, held_task: HeldTask) {
+        let worker = self.worker;
+        let cancel_reason = held_task.head.mark().map(|mark| mark.reason.clone());
+
+        // Both steps share one lock, so that no handler can take a cancelled task between them.
         let (replaced, cancelled) = worker.held_tasks.update(|table| {
             let replaced = table.add(held_task, worker.client.clone());
-            (replaced, marked.as_ref().and_then(|_| table.cancel(&task)))
+            (replaced, cancel_reason.as_ref().and_then(|_| table.cancel(&task)))
         });
+
         if let Some(token) = replaced {
             let task = task.clone();
             let cause = Cause::Vanished;
             let reason = "revoked and assigned again while the client was disconnected".to_owned();
             worker.events.push(WorkerEvent::Revoked { task, token, cause, reason });
         }
-        let Some(reason) = marked else { return };
+
+        // A marked assignment stays in place while its handler runs. `settle_interrupted` ends it
+        // afterwards, and must also be woken for a task that has never started.
+        let Some(reason) = cancel_reason else { return };
         worker.held_tasks.interrupted.notify_one();
         if let Some(token) = cancelled {
             worker.events.push(WorkerEvent::Revoked {

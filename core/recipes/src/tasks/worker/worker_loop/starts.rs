@@ -46,7 +46,7 @@ pub(super) struct StartWriter {
 }
 
 impl StartWriter {
-    pub(super) fn new((inherited, version): (StartRecord, i32)) -> StartWriter {
+    pub(super) fn new(inherited: StartRecord, version: i32) -> StartWriter {
         StartWriter {
             through: inherited.through,
             inherited,
@@ -79,19 +79,21 @@ impl StartWriter {
         worker: &WorkerLoop,
     ) -> Option<BoxFuture<'static, Result<StartOutcome, Error>>> {
         let WorkerLoop { client, held_tasks, layout, options, .. } = worker;
+
+        // A task that waits for the record may only run if its assignment is unchanged, so the
+        // multi checks it. A handler that has already been called needs no check.
         let ((checked, mut ops), mut keys) = held_tasks.read(|table| {
             let is_due = table.needs_start_record();
             is_due.then(|| (check_starting(client, table), table.unrecorded().collect::<Vec<_>>()))
         })?;
         keys.extend_from_slice(&checked);
         keys.sort_unstable();
-        let through = keys.last().map_or(self.through, |(czxid, _)| self.through.max(*czxid));
-        let skipped = self.unstarted.iter().filter(|&(task, czxid)| {
-            *czxid <= through && keys.binary_search(&(*czxid, task.clone())).is_err()
-        });
-        let except = skipped.map(|(task, _)| task.to_string()).collect();
+        let record = self.record_with(&keys);
+
+        // The write must come last, because `recover` uses the index of a failed operation as an
+        // index into `checked`.
         let path = layout.assignments(&options.id);
-        ops.push(MultiOp::set(&path, encode(&StartRecord { through, except }, b""), self.version));
+        ops.push(MultiOp::set(&path, encode(&record, b""), self.version));
         let written = client.multi(ops);
         let client = client.clone();
         Some(Box::pin(async move {
@@ -100,6 +102,19 @@ impl StartWriter {
                 Err(error) => recover(&client, &path, &checked, error).await,
             }
         }))
+    }
+
+    /// Returns the record that also covers `started`, which must be sorted.
+    ///
+    /// A record covers every assignment up to a czxid, so it must list the older ones that have
+    /// not started as exceptions.
+    fn record_with(&self, started: &[AssignmentKey]) -> StartRecord {
+        let through = started.last().map_or(self.through, |(czxid, _)| self.through.max(*czxid));
+        let skipped = self.unstarted.iter().filter(|&(task, czxid)| {
+            *czxid <= through && started.binary_search(&(*czxid, task.clone())).is_err()
+        });
+        let except = skipped.map(|(task, _)| task.to_string()).collect();
+        StartRecord { through, except }
     }
 
     pub(super) fn finish(&mut self, outcome: &StartOutcome) {
