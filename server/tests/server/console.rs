@@ -227,6 +227,9 @@ async fn task_page_follows_a_task_from_each_wait_to_its_result() {
     wait_for_reason(&server, &submit(named("mail")).await, "no worker has the function mail").await;
     let delayed = submit(SubmitOptions { delay_ms: 3_600_000, ..named("add") }).await;
     wait_for_reason(&server, &delayed, "not due yet").await;
+    assert_eq!(details(&server, &delayed)["wait"]["message"], "the job is not due yet");
+    let unserved = details(&server, &submit(named("end the task")).await);
+    assert_eq!(unserved["wait"]["message"], "no worker has the task end the task");
 
     let _master = Master::start(&client, "/jobs", MasterOptions::new("m")).await.unwrap();
     let Some(WorkerEvent::Assigned(running)) = worker.next().await else { panic!("no task") };

@@ -9,10 +9,10 @@ use super::Inspector;
 use super::excerpt::label;
 use super::scan::RecordCursor;
 use super::search::JobQuery;
+use super::state::WaitView;
 use crate::tasks::model::error_kind::pattern_of;
 use crate::tasks::model::state::JobState;
 use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::model::waiting::WaitReason;
 
 /// The number of tasks and errors after which a call ends early, which limits its response.
 const MAX_ENTRIES: usize = 500;
@@ -36,7 +36,7 @@ struct TaskCounts {
     task: String,
     counts: JobsByState,
     /// Why the newest waiting job has not started.
-    wait: Option<WaitReason>,
+    wait: Option<WaitView>,
 }
 
 /// The jobs of one task whose last attempt ended with the same error.

@@ -5,6 +5,7 @@ use std::cell::OnceCell;
 use std::collections::HashMap;
 
 use pinfold_client::{Error, Stat};
+use serde::Serialize;
 
 use super::Inspector;
 use super::excerpt::shorten;
@@ -12,8 +13,8 @@ use crate::base::payload::decode;
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::{
-    LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker, Restrictions, WaitReason,
-    Workforce, explain,
+    LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker, Restrictions, Vocabulary,
+    WaitReason, Workforce, explain_in,
 };
 use crate::tasks::operations::controls::Controls;
 use crate::tasks::record::compact::CompactId;
@@ -24,6 +25,16 @@ use crate::tasks::record::{TaskHead, worker_head};
 
 /// The maximum length of a reason in bytes. A reason can quote the task's needs.
 const MAX_REASON: usize = 512;
+
+/// Why a task is not running.
+#[derive(Debug, Serialize)]
+pub(super) struct WaitView {
+    /// The reason as the SDKs give it, which existing readers of the endpoints expect.
+    reason: String,
+    /// The reason as the console shows it.
+    message: String,
+    is_unserved: bool,
+}
 
 /// The facts that all waiting tasks of one view share.
 #[derive(Default)]
@@ -103,11 +114,7 @@ impl Inspector<'_> {
     }
 
     /// Returns why a task is not running, or `None` if it is running or has finished.
-    pub(super) fn wait_reason(
-        &self,
-        task: &FoundTask,
-        context: &WaitContext,
-    ) -> Option<WaitReason> {
+    pub(super) fn wait_reason(&self, task: &FoundTask, context: &WaitContext) -> Option<WaitView> {
         let standing = self.standing(task);
         let control = context.controls.get(task.head.options.needs.function());
         let control = control.cloned().unwrap_or_default();
@@ -119,12 +126,20 @@ impl Inspector<'_> {
         let restrictions = Restrictions { control, usage };
         let follows =
             task.head.scheduling.follows.filter(|_| matches!(standing, Standing::Due { .. }));
-        let mut wait = match follows.and_then(|other| self.locate(&other.expand()).ok()) {
-            Some(other) if other.sequel.is_some() => WaitReason::follows(&other.id, &other.worker),
-            _ => explain(task, standing, &context.workforce, &restrictions)?,
+        let predecessor = follows.and_then(|other| self.locate(&other.expand()).ok());
+
+        let explain = |words| match &predecessor {
+            Some(other) if other.sequel.is_some() => {
+                Some(WaitReason::follows_in(words, &other.id, &other.worker))
+            }
+            _ => explain_in(words, task, standing, &context.workforce, &restrictions),
         };
-        wait.reason = shorten(&wait.reason, MAX_REASON);
-        Some(wait)
+        let wait = explain(Vocabulary::QUEUE)?;
+        Some(WaitView {
+            reason: shorten(&wait.reason, MAX_REASON),
+            message: shorten(&explain(Vocabulary::CONSOLE)?.reason, MAX_REASON),
+            is_unserved: wait.is_unserved,
+        })
     }
 
     fn limit_usage(&self, counted: &CountedLimit, context: &WaitContext) -> LimitUsage {

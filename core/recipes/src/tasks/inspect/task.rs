@@ -9,11 +9,10 @@ use serde::Serialize;
 use self::related::Relations;
 use super::Inspector;
 use super::excerpt::{Excerpt, FULL, label, labels, shorten};
-use super::state::WaitContext;
+use super::state::{WaitContext, WaitView};
 use crate::base::payload::decode;
 use crate::tasks::model::state::JobState;
 use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::record::metadata::{MAX_METADATA, Metadata};
 use crate::tasks::record::{Cause, ProgressHead, TaskId, UNLIMITED_ATTEMPTS};
 
@@ -38,7 +37,7 @@ pub(super) struct TaskRow {
     due_ms: Option<i64>,
     started_ms: i64,
     ended_ms: Option<i64>,
-    wait: Option<WaitReason>,
+    wait: Option<WaitView>,
     /// The failure of a dead letter, or of the previous attempt of an unfinished task.
     failure: Option<FailureView>,
     payload: Option<Excerpt>,

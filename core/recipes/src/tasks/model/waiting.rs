@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use serde::Serialize;
-
 use crate::tasks::model::state::Standing;
 use crate::tasks::model::task::FoundTask;
 use crate::tasks::record::function_control::FunctionControl;
@@ -16,23 +14,26 @@ pub(crate) const MAX_WORKERS_READ: usize = 256;
 /// The maximum number of assignments that a reader examines.
 pub(crate) const MAX_ASSIGNMENTS_READ: usize = 4_096;
 
-const NO_WORKER_FOR_LINKS: &str = "the task has inputs, on_failure or submit_once, but the workers \
-                                   that can run it are of a release without these options";
+/// The nouns in which a reason is written.
+#[derive(Clone, Copy)]
+pub(crate) struct Vocabulary {
+    task: &'static str,
+    function: &'static str,
+}
 
-const NO_MASTER_FOR_LIMIT: &str = "no master is running, and a task with a limit cannot be claimed";
-
-/// The reason for a limited task whose capable workers all have a capacity of 0.
-const NO_WORKER_FOR_LIMIT: &str = "a task with a limit must be assigned by a master, but the \
-                                   workers that can run it claim their tasks or are paused";
+impl Vocabulary {
+    /// The words of the SDKs and the command line.
+    pub(crate) const QUEUE: Vocabulary = Vocabulary { task: "task", function: "function" };
+    pub(crate) const CONSOLE: Vocabulary = Vocabulary { task: "job", function: "task" };
+}
 
 /// The reason why a task is not running.
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub(crate) struct WaitReason {
     pub(crate) reason: String,
     /// Whether the task cannot run until an operator starts a master or a suitable worker.
     pub(crate) is_unserved: bool,
     /// Whether the task only waits for a slot.
-    #[serde(skip)]
     is_queued: bool,
 }
 
@@ -43,15 +44,22 @@ impl WaitReason {
 
     /// Returns the reason of a task that has taken its key from a cancelled one on `worker`.
     pub(crate) fn follows(cancelled: &TaskId, worker: &str) -> WaitReason {
+        WaitReason::follows_in(Vocabulary::QUEUE, cancelled, worker)
+    }
+
+    /// Like [`WaitReason::follows`], in the given words.
+    pub(crate) fn follows_in(words: Vocabulary, cancelled: &TaskId, worker: &str) -> WaitReason {
+        let Vocabulary { task, .. } = words;
         WaitReason::expected(format!(
-            "the task waits for the handler of {cancelled}, which had its key, to return on worker \
-             {worker}"
+            "the {task} waits for the handler of {cancelled}, which had its key, to return on \
+             worker {worker}"
         ))
     }
 
-    fn restarting(worker: &str) -> WaitReason {
+    fn restarting(words: Vocabulary, worker: &str) -> WaitReason {
+        let Vocabulary { task, .. } = words;
         let reason =
-            format!("the task waits for its cancelled handler to return on worker {worker}");
+            format!("the {task} waits for its cancelled handler to return on worker {worker}");
         WaitReason::expected(reason)
     }
 
@@ -64,7 +72,7 @@ impl WaitReason {
         wait.filter(|wait| !wait.is_queued).map(|wait| wait.reason).unwrap_or_default()
     }
 
-    fn queued(reason: &str) -> WaitReason {
+    fn queued(reason: String) -> WaitReason {
         WaitReason { is_queued: true, ..WaitReason::expected(reason) }
     }
 }
@@ -151,7 +159,8 @@ impl Restrictions {
     }
 
     /// Returns why a task has to wait, or `None` if its limits have room.
-    fn explain_limits(&self, head: &TaskHead) -> Option<String> {
+    fn explain_limits(&self, words: Vocabulary, head: &TaskHead) -> Option<String> {
+        let Vocabulary { task, .. } = words;
         let [own, of_function] = Restrictions::limits(head, &self.control);
         let [own_usage, function_usage] = &self.usage;
         if let Some(counted) = of_function.filter(|counted| function_usage.exhausts(&counted.limit))
@@ -163,7 +172,7 @@ impl Restrictions {
         }
         let limit = own.filter(|counted| own_usage.exhausts(&counted.limit))?.limit;
         let cancelled = own_usage.describe_cancelled(&limit);
-        Some(format!("the task waits for its limit of {limit}{cancelled}"))
+        Some(format!("the {task} waits for its limit of {limit}{cancelled}"))
     }
 }
 
@@ -183,30 +192,52 @@ pub(crate) fn explain(
     workforce: &Workforce,
     restrictions: &Restrictions,
 ) -> Option<WaitReason> {
-    let head = &task.head;
+    explain_in(Vocabulary::QUEUE, task, standing, workforce, restrictions)
+}
+
+/// Like [`explain`], in the given words.
+pub(crate) fn explain_in(
+    words: Vocabulary,
+    found: &FoundTask,
+    standing: Standing,
+    workforce: &Workforce,
+    restrictions: &Restrictions,
+) -> Option<WaitReason> {
+    let Vocabulary { task, .. } = words;
+    let head = &found.head;
     Some(match standing {
         Standing::Blocked { input, done } => {
             let input = input.expand();
             WaitReason::expected(match head.awaited().len() {
                 _ if head.options.links.forward().is_some() => {
-                    format!("the task has returned the output of {input}, and waits for it")
+                    format!("the {task} has returned the output of {input}, and waits for it")
                 }
-                1 => format!("the task waits for input {input}"),
-                all => format!("the task waits for input {input}; {done} of {all} inputs are done"),
+                1 => format!("the {task} waits for input {input}"),
+                all => {
+                    format!("the {task} waits for input {input}; {done} of {all} inputs are done")
+                }
             })
         }
-        Standing::Delayed { .. } => WaitReason::expected("the task is not due yet"),
-        Standing::Due { .. } => explain_due(head, workforce, restrictions),
-        Standing::Offered => WaitReason::expected("the worker has not started the task yet"),
-        Standing::Orphaned { .. } => {
-            WaitReason::expected("the worker has vanished, and the task has not been reclaimed yet")
+        Standing::Delayed { .. } => WaitReason::expected(format!("the {task} is not due yet")),
+        Standing::Due { .. } => explain_due(words, head, workforce, restrictions),
+        Standing::Offered => {
+            WaitReason::expected(format!("the worker has not started the {task} yet"))
         }
-        Standing::Restarting => WaitReason::restarting(&task.worker),
+        Standing::Orphaned { .. } => WaitReason::expected(format!(
+            "the worker has vanished, and the {task} has not been reclaimed yet"
+        )),
+        Standing::Restarting => WaitReason::restarting(words, &found.worker),
         Standing::Running | Standing::Done | Standing::Failed | Standing::Cancelled => return None,
     })
 }
 
-fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: &Restrictions) -> WaitReason {
+fn explain_due(
+    words: Vocabulary,
+    head: &TaskHead,
+    workforce: &Workforce,
+    restrictions: &Restrictions,
+) -> WaitReason {
+    let Vocabulary { task, .. } = words;
     let Workforce { is_paused, has_master, registered, workers } = workforce;
     let can_run =
         |worker: &&RegisteredWorker| head.options.needs.are_met_by(&worker.head.abilities);
@@ -218,7 +249,7 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: &Restrictio
     };
     let knows_all = *registered <= MAX_WORKERS_READ;
     let has_limit = head.options.limit.is_some() || !restrictions.control.limit().is_empty();
-    let reached_limit = restrictions.explain_limits(head);
+    let reached_limit = restrictions.explain_limits(words, head);
     let has_handler = |worker: &&RegisteredWorker| head.awaits_handler([&worker.head].into_iter());
     if *is_paused {
         WaitReason::expected("the queue is paused")
@@ -227,34 +258,43 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: &Restrictio
     } else if *registered == 0 {
         WaitReason::unserved("no worker is registered")
     } else if knows_all && capable.is_empty() {
-        WaitReason::unserved(describe_unmet_needs(&head.options.needs))
+        WaitReason::unserved(describe_unmet_needs(words, &head.options.needs))
     } else if knows_all && all(|worker| worker.is_paused) {
-        WaitReason::unserved("every worker that can run the task is paused")
+        WaitReason::unserved(format!("every worker that can run the {task} is paused"))
     } else if !has_master && all(|worker| worker.head.capacity > 0) {
         // A worker that claims its own tasks has capacity 0 and needs no master.
-        WaitReason::unserved("no master is running to assign the task")
+        WaitReason::unserved(format!("no master is running to assign the {task}"))
     } else if !has_master && has_limit {
-        WaitReason::unserved(NO_MASTER_FOR_LIMIT)
+        WaitReason::unserved(format!(
+            "no master is running, and a {task} with a limit cannot be claimed"
+        ))
     } else if has_limit && reached_limit.is_none() && all(|worker| worker.head.capacity == 0) {
-        WaitReason::unserved(NO_WORKER_FOR_LIMIT)
+        WaitReason::unserved(format!(
+            "a {task} with a limit must be assigned by a master, but the workers that can run it \
+             claim their {task}s or are paused"
+        ))
     } else if knows_all && lacks_links {
-        WaitReason::unserved(NO_WORKER_FOR_LINKS)
+        WaitReason::unserved(format!(
+            "the {task} has inputs, on_failure or submit_once, but the workers that can run it are \
+             of a release without these options"
+        ))
     } else if let Some(worker) = workers.iter().find(has_handler) {
-        WaitReason::restarting(&worker.id)
+        WaitReason::restarting(words, &worker.id)
     } else if let Some(reason) = reached_limit {
         WaitReason::expected(reason)
     } else if knows_all && all(|worker| worker.is_paused || worker.is_full()) {
-        WaitReason::queued("every worker that can run the task is busy")
+        WaitReason::queued(format!("every worker that can run the {task} is busy"))
     } else {
-        WaitReason::queued("the task waits for its turn")
+        WaitReason::queued(format!("the {task} waits for its turn"))
     }
 }
 
 /// Returns the message which explains that no worker has the abilities that a task needs.
-fn describe_unmet_needs(needs: &Needs) -> String {
+fn describe_unmet_needs(words: Vocabulary, needs: &Needs) -> String {
+    let Vocabulary { task, function } = words;
     match (needs.function(), needs.as_slice()) {
-        (_, []) => "no worker has a function for tasks without a name".to_owned(),
-        (name, [_]) if !name.is_empty() => format!("no worker has the function {name}"),
+        (_, []) => format!("no worker has a {function} for {task}s without a name"),
+        (name, [_]) if !name.is_empty() => format!("no worker has the {function} {name}"),
         (_, all) => format!("no worker has all required abilities: {}", all.join(", ")),
     }
 }

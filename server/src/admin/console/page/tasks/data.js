@@ -3,7 +3,6 @@
 import { duration, relative, size } from "../format.js";
 import { callArguments, indent, jsonError } from "../json.js";
 import { html } from "../preact.js";
-import { inAppWords } from "./words.js";
 
 /** The length up to which an argument is shown on one line. */
 const MAX_INLINE = 60;
@@ -108,6 +107,6 @@ export function detailCell(job, now) {
   const reason =
     state === "delayed"
       ? html`it is due ${relative(job.due_ms, now)}`
-      : line(inAppWords(wait?.reason ?? ""), wait?.is_unserved ? "tint failed" : "");
+      : line(wait?.message ?? "", wait?.is_unserved ? "tint failed" : "");
   return html`${reason}${job.attempt > 1 && failure && line(`after ${failure.reason}`, "quiet")}`;
 }

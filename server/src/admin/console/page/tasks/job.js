@@ -8,7 +8,7 @@ import { html } from "../preact.js";
 import { actionsFor, JOB_ACTIONS, JobAction } from "./actions.js";
 import { Arguments, attempts, Data, fraction, ProgressBar, runTime } from "./data.js";
 import { jobLink, queueLink, Trail } from "./place.js";
-import { CAUSES, inAppWords, stateBadge, taskName } from "./words.js";
+import { CAUSES, stateBadge, taskName } from "./words.js";
 
 const NOT_KEPT =
   "Not kept. A result keeps the first 256 bytes of the payload only if the job belongs to a " +
@@ -104,7 +104,7 @@ function draw({ task: job, now_ms: now }, path) {
   const { wait, payload, result } = job;
   const due = job.due_ms > now && html` It is due ${relative(job.due_ms, now)}.`;
   const notice = () => html`<p class="notice ${wait.is_unserved ? "failed" : "waiting"}">
-    <strong>Why it is waiting:</strong> ${inAppWords(wait.reason)}.${due}
+    <strong>Why it is waiting:</strong> ${wait.message}.${due}
   </p>`;
   const input = payload
     ? html`<${Arguments} name=${job.function} payload=${payload} />`

@@ -9,7 +9,7 @@ import { controlBadges, controlOf, TaskControls } from "./controls.js";
 import { Counting, counter, StateBar, StateTiles, total, useOverview } from "./counts.js";
 import { Failures, failureRows } from "./failures.js";
 import { queueLink } from "./place.js";
-import { inAppWords, STATES, taskName } from "./words.js";
+import { STATES, taskName } from "./words.js";
 
 const FIRST_ROWS = 50;
 
@@ -34,7 +34,7 @@ function rankTasks({ tasks, failures }, controls) {
 
 function Tasks({ path, overview, controls, handlers: { onBulk, onResult } }) {
   const cells = ({ task, counts, wait }) => {
-    const reason = wait?.is_unserved && inAppWords(wait.reason);
+    const reason = wait?.is_unserved && wait.message;
     const control = controlOf(controls, task);
     const linkTo = (tab) => queueLink(path, { tab, task });
     const runNow = html`<${BulkButton}

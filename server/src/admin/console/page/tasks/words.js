@@ -1,5 +1,4 @@
-// The App's terms. The server's messages come from the TaskQueue API, in which a job is a "task"
-// and a task is a "function".
+// The App's terms for states and causes.
 
 import { badge } from "../parts.js";
 import { html } from "../preact.js";
@@ -30,18 +29,3 @@ export const CAUSES = {
 export const stateBadge = (state) => badge(state, STATES[state]);
 
 export const taskName = (name) => name || html`<span class="quiet">unnamed</span>`;
-
-/** The phrases to replace. The rest of a message can contain names, which must stay. */
-const PHRASES = [
-  "(?:the|a|an unfinished|for|their|claim) tasks?",
-  "(?:the|a) function",
-  "dead letter",
-  "task t-\\d+",
-];
-const PATTERN = RegExp(`\\b(?:${PHRASES.join("|")})(?=[ ,;]|$)`, "g");
-
-/** Rewords a message that the server has written. It must not be applied to users' errors. */
-export const inAppWords = (message) =>
-  message.replace(PATTERN, (phrase) =>
-    phrase.replace("task", "job").replace("function", "task").replace("dead letter", "failure"),
-  );
