@@ -1,6 +1,6 @@
 //! `cargo x chaos runbook`: carries out every procedure of docs/runbook.md as it is written.
 //!
-//! The shell blocks come from the pages themselves. The scenario fails if a page has a procedure or
+//! The shell blocks come from the page itself. The scenario fails if the page has a procedure or
 //! a block that no test runs.
 
 mod page;
@@ -19,13 +19,7 @@ use terminal::Terminal;
 use xtask::build::server::ServerArgs;
 use xtask::build::workspace;
 
-/// The runbook's first page, and the pages with further procedures that it links to.
-const PAGES: &[&str] = &[
-    "docs/runbook.md",
-    "docs/servers/lost-disks.md",
-    "docs/servers/damaged-files.md",
-    "docs/servers/maintenance.md",
-];
+const PAGE: &str = "docs/runbook.md";
 
 /// Run the shell commands of docs/runbook.md against real servers
 ///
@@ -55,7 +49,7 @@ pub struct Args {
 
 /// Runs the selected procedures, or reports them as skipped if network namespaces are unavailable.
 pub fn run(args: &Args) -> Result<()> {
-    let mut tests = match_tests(&read_pages()?)?;
+    let mut tests = match_tests(&read_page()?)?;
     tests.retain(|(procedure, _)| args.only.is_empty() || args.only.contains(procedure));
     let program = args.server.program()?;
     let older = args.upgrade_from.as_ref().map(std::path::absolute).transpose()?;
@@ -79,13 +73,9 @@ pub fn run(args: &Args) -> Result<()> {
     })
 }
 
-/// Returns the text of all pages of the runbook.
-fn read_pages() -> Result<String> {
-    let read = |page: &&str| {
-        let text = std::fs::read_to_string(workspace::root().join(page));
-        text.with_context(|| format!("cannot read {page}"))
-    };
-    PAGES.iter().map(read).collect()
+fn read_page() -> Result<String> {
+    let text = std::fs::read_to_string(workspace::root().join(PAGE));
+    text.with_context(|| format!("cannot read {PAGE}"))
 }
 
 /// Pairs each procedure of `page` with its test. Fails unless they correspond one to one.
@@ -110,11 +100,11 @@ fn anchor(title: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{match_tests, read_pages};
+    use super::{match_tests, read_page};
 
     #[test]
     fn a_procedure_without_a_test_is_an_error() {
-        let page = read_pages().unwrap();
+        let page = read_page().unwrap();
         assert!(match_tests(&page).is_ok());
         let error = match_tests(&format!("{page}\n## A flood\n")).unwrap_err();
         assert!(error.to_string().contains("\"A flood\" has no test"), "{error}");

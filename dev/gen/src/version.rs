@@ -12,7 +12,7 @@ const PLACES: &[(&str, &[&str])] = &[
     ("kotlin/README.md", &["\"pinfold:pinfold:"]),
     ("server/packaging/statefulset.yaml", &["image: pinfold:"]),
     ("server/packaging/compose.yaml", &["image: pinfold:"]),
-    ("docs/servers/containers.md", &["-t pinfold:", "/data pinfold:", "docker-image pinfold:"]),
+    ("docs/servers/deployment.md", &["-t pinfold:", "/data pinfold:", "docker-image pinfold:"]),
 ];
 
 const NPM_PACKAGE: &str = "\"pinfold\",\n  \"version\": \"";

@@ -2,8 +2,10 @@
 
 use anyhow::{Result, bail, ensure};
 
-/// The only section that is not a procedure.
+/// The first section, which is not a procedure.
 const INTRODUCTION: &str = "Before you start";
+/// The last section, which is not a procedure.
+const REFERENCE: &str = "The data directory";
 
 /// A section of the runbook.
 #[derive(Debug, Default)]
@@ -15,6 +17,12 @@ pub(super) struct Section {
     pub(super) blocks: Vec<String>,
 }
 
+impl Section {
+    fn is_procedure(&self) -> bool {
+        self.title != INTRODUCTION && self.title != REFERENCE
+    }
+}
+
 /// Returns the procedures of `page`. Fails if the page has a code block that no test would run.
 pub(super) fn parse(page: &str) -> Result<Vec<Section>> {
     let mut sections = vec![Section { title: INTRODUCTION.to_owned(), ..Section::default() }];
@@ -24,7 +32,7 @@ pub(super) fn parse(page: &str) -> Result<Vec<Section>> {
         if let Some(title) = line.strip_prefix("## ") {
             sections.push(Section { title: title.to_owned(), ..Section::default() });
         } else if line == "```sh" {
-            ensure!(section.title != INTRODUCTION, "a shell block is outside of any procedure");
+            ensure!(section.is_procedure(), "a shell block is outside of any procedure");
             let block = lines.by_ref().take_while(|line| *line != "```");
             section.blocks.push(block.map(|line| format!("{line}\n")).collect());
         } else if line.starts_with("```") {
@@ -33,7 +41,7 @@ pub(super) fn parse(page: &str) -> Result<Vec<Section>> {
             section.prose += &format!("{line} ");
         }
     }
-    sections.retain(|section| section.title != INTRODUCTION);
+    sections.retain(Section::is_procedure);
     Ok(sections)
 }
 
@@ -49,5 +57,6 @@ mod tests {
         assert_eq!(sections[0].blocks, ["ls\n"]);
         assert!(parse("```sh\nls\n```\n## A\n").is_err());
         assert!(parse("## A\n```\nls\n```\n").is_err());
+        assert!(parse("## The data directory\n```sh\nls\n```\n").is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! The TLS and ACL set-up of docs/servers/tls.md and docs/servers/access-control.md.
+//! The TLS and ACL set-up of docs/servers/security.md.
 //!
 //! The operator's commands can only use the secure port, and only the operator can read `/`. The
 //! plain port stays open for the site's own clients and checks.
