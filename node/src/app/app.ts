@@ -81,6 +81,16 @@ export interface TaskOptions<Args extends unknown[] = unknown[]> extends JobOpti
    * Whether a later attempt finds the jobs that an earlier one has submitted, instead of repeating
    * them. Two submits count as the same if they have the same task, key and arguments. Default:
    * `false`.
+   *
+   * The submits must also have the same `after`. The order of a list counts, but not that of the
+   * submits, of a set or of an object's keys. A handler that makes the same submit twice gets two
+   * jobs, and its next attempt finds both. The option does not cover a submit to another App's
+   * queue, or one after the handler has returned.
+   *
+   * The earlier job is returned in any state. Its result is kept until the submitting job is done
+   * or deleted, unless the earlier submit found an existing job by its key. If the job was done and
+   * has been forgotten or purged, its ID is still returned. If it was deleted without a result, it
+   * is submitted again.
    */
   readonly submitOnce?: boolean | undefined;
   /**
@@ -91,6 +101,12 @@ export interface TaskOptions<Args extends unknown[] = unknown[]> extends JobOpti
   /**
    * The errors that lead to another attempt. Any other error fails the job at once. `RetryError`, a
    * time limit and a crash are always retried. Default: every error.
+   *
+   * The worker tests the error that leaves the outermost middleware, and subclasses match too. An
+   * `AggregateError` is retried if it matches, or if each member matches or is a `RetryError` or
+   * `GiveBackError`. A function must be synchronous. If it throws, that is logged, and the job
+   * fails at once with the handler's error. The option has no effect on an uncaught error outside
+   * the handler's promise.
    */
   readonly retryOn?: RetryOn | undefined;
 }
@@ -285,6 +301,11 @@ export class App {
   /**
    * Adds a function that runs around each attempt and calls `next` once. It can fail the attempt,
    * but can neither replace the result nor suppress a failure. The first one is the outermost.
+   *
+   * The result has already been encoded, so changing it has no effect. If the handler returns
+   * another job's output, the middleware sees that placeholder. If a middleware does not run the
+   * handler exactly once, the attempt fails with an error that names it. After a cancellation,
+   * `next` rejects with the reason of `task.signal`, and the handler is not called.
    */
   middleware(middleware: Middleware): void {
     this.#hooks.addMiddleware(middleware);
@@ -303,6 +324,10 @@ export class App {
    * Declares the table through which `submitIn` commits jobs together with your own rows. The App's
    * workers relay its rows through `database`, which must not be inside your transactions: pass a
    * pool, or a connection of its own. A database of better-sqlite3 can be shared.
+   *
+   * Further calls add databases with the same table. The `query` method of any other driver returns
+   * rows or `{ rows }`, and takes parameters as `$1` for PostgreSQL and `?` for SQLite. The outbox
+   * runs `SELECT version()` once to tell them apart, unless you set `dialect`.
    */
   outbox(database: SqlClient, options?: OutboxOptions): Outbox {
     return this.#outboxes.add(database, options);
@@ -314,7 +339,13 @@ export class App {
     return connection.testQueue?.job(id, conversions) ?? new Job(connection, id, conversions);
   }
 
-  /** Resolves to a page of jobs in the order of submission. Only the last page is short. */
+  /**
+   * Resolves to a page of jobs in the order of submission. Only the last page is short.
+   *
+   * The pages list every job that matches throughout the listing, or the call fails with
+   * `CONNECTION_LOSS`. On Apache ZooKeeper, it downloads the arguments of every job that it
+   * examines.
+   */
   async jobs(query?: JobQuery): Promise<JobInfo[]> {
     const { signal, ...filter } = argument.options("query", query, QUERY_NAMES);
     const [page, conversions] = [this.#toPage(filter), this.#conversions];
@@ -323,7 +354,12 @@ export class App {
     return this.connection.endpoint.request("task_queue_jobs", page, decode, { signal });
   }
 
-  /** Resolves to the number of jobs in each state. This reads the unfinished and failed jobs. */
+  /**
+   * Resolves to the number of jobs in each state. This reads the unfinished and failed jobs.
+   *
+   * On Apache ZooKeeper, the call also downloads the arguments of the jobs that it examines, and
+   * limits each sample to about 64 MiB.
+   */
   async counts(options?: WaitOptions): Promise<JobCounts> {
     return this.connection.endpoint.request("task_queue_job_counts", [], toJobCounts, options);
   }
@@ -344,6 +380,12 @@ export class App {
    * now, including those of `task.options(...)`. Adding an identical schedule again has no effect.
    *
    * Rejects with INVALID_ARGUMENT if a schedule with this name is declared beside a task.
+   *
+   * A replaced schedule stays paused if it was, and keeps its due times if its timing is unchanged.
+   * A copy of a task that sets a key or a delay is rejected.
+   *
+   * If a worker later declares the same name, the added schedule stays, and the worker logs a
+   * warning. Once it is removed, the next worker to start stores the declared one.
    */
   async addSchedule<Args extends unknown[] = unknown[]>(
     name: string,

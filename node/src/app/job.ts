@@ -120,6 +120,9 @@ export class Job<Result = unknown> {
    * A placeholder for the job's result or its failure. Pass it to `submit` like `output`: the new
    * job waits until this one has finished, and receives a `JobFailure` if it has failed or was
    * cancelled. A handler cannot return it.
+   *
+   * The new job waits again if this one is retried before it starts, and fails if this one is
+   * deleted.
    */
   get outcome(): Result | JobFailure {
     this.#outcome ??= createOutput({ job: this, kind: "outcome" });
@@ -131,6 +134,8 @@ export class Job<Result = unknown> {
    *
    * Rejects with a `JobFailedError` if the job has run out of attempts or was cancelled, with
    * NO_NODE if it does not exist or has expired, and with TIMEOUT after `timeoutMs`.
+   *
+   * After a timeout, the call takes up to 0.5 seconds more to find out why the job is unfinished.
    */
   async result(options?: ResultOptions): Promise<Result> {
     if (this.#connection instanceof Connection) refuseWhileLoading("job.result()");
@@ -214,6 +219,8 @@ export class Job<Result = unknown> {
   /**
    * Resolves to the number of jobs in each state, over this job and everything that it depends on.
    * Rejects with NO_NODE if the job does not exist or has expired.
+   *
+   * This reads each job of the workflow, and does not count those that have been deleted.
    */
   async workflow(options?: WaitOptions): Promise<WorkflowCounts> {
     await this.checkTask(options);
@@ -225,6 +232,10 @@ export class Job<Result = unknown> {
   /**
    * Cancels the job. If it is running, its `signal` aborts and its result is discarded. Resolves to
    * `false` if there was nothing to cancel, and rejects with NO_NODE if the job does not exist.
+   *
+   * Cancelling a workflow reads all waiting jobs of the App. It works on a job that has already
+   * failed, so an interrupted call can be repeated. It does not consider failed jobs, so it also
+   * cancels a part that a failed job would need after a retry. Retry that part too.
    */
   cancel(options: CancelOptions): Promise<boolean>;
   /** Cancels the job like `cancel(options)`, and stores `reason` with it. */
@@ -247,6 +258,9 @@ export class Job<Result = unknown> {
    *
    * Resolves to `false` if the job is unfinished or done. It also does so, with a warning, if the
    * job needs a cancelled job, or if an unfinished job has its key or blocks its schedule.
+   *
+   * A handler that has returned an output does not run again, unless the output can never arrive
+   * because a job was deleted or would close a cycle.
    */
   retry(options?: WaitOptions): Promise<boolean> {
     return this.#change("task_queue_retry", [], options);

@@ -38,6 +38,9 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
   /**
    * An idempotency key. While a job of this task with the same key is unfinished, or its result or
    * dead letter is kept, `submit` returns that job. Default: none.
+   *
+   * The task `a:b` with the key `c` is stored like `a` with the key `b:c`, so a submit of one fails
+   * with `INVALID_ARGUMENT` while the other has the key.
    */
   readonly key?: TaskKey<Args> | undefined;
   /** Jobs, or their IDs, that must be done before the job starts. */

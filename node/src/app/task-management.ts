@@ -28,6 +28,10 @@ export interface BulkOptions extends WaitOptions {
 /**
  * The part of a task that manages its jobs, including those that have one of its aliases. A call
  * that has changed only some of the jobs can be repeated.
+ *
+ * A call that changes many jobs can miss one that enters the selected state meanwhile. It skips the
+ * jobs whose ACL does not let the caller read them, although `purge` then fails with `NO_AUTH`
+ * after deleting the others.
  */
 export interface TaskManagement<Result = unknown> {
   /** Stops giving the task's jobs to workers. Running jobs continue, and new ones wait. */
@@ -38,9 +42,15 @@ export interface TaskManagement<Result = unknown> {
    * Limits the task across all workers, including the jobs that are already waiting. The limit
    * replaces that of an earlier call, and `setLimit(null)` removes it. The limits in the options of
    * each job apply as well.
+   *
+   * The jobs of the task's aliases share the limit. A limit of 0 is rejected.
    */
   setLimit(limit: TaskLimitOptions | null): Promise<void>;
-  /** Resolves to the number of the task's jobs in each state. This reads all jobs of the App. */
+  /**
+   * Resolves to the number of the task's jobs in each state. This reads all jobs of the App.
+   *
+   * The counts are never estimates, and `workers` counts all workers.
+   */
   counts(options?: WaitOptions): Promise<JobCounts>;
   /** Resolves to the latest job that was submitted with `key`, or to null if none is kept. */
   find(key: string, options?: WaitOptions): Promise<Job<Result> | null>;
@@ -48,9 +58,18 @@ export interface TaskManagement<Result = unknown> {
    * Deletes the task's jobs in `state`, frees their keys, and resolves to their number. The jobs
    * are deleted permanently, and `onFailure` is not submitted for them. A job that still needs one
    * of them fails.
+   *
+   * A call that waits for a purged job fails with `NO_NODE`, and the jobs that have failed because
+   * of it stay failed. A running handler is notified as after a cancellation, and its outcome is
+   * discarded. Its job keeps its limits until the handler has ended.
    */
   purge(state: JobState, options?: BulkOptions): Promise<number>;
-  /** Retries the task's failed jobs like `Job.retry`, and resolves to how many it has retried. */
+  /**
+   * Retries the task's failed jobs like `Job.retry`, and resolves to how many it has retried.
+   *
+   * Cancelled jobs are left out. The jobs are retried together, so a job that needs several of them
+   * does not fail again in between.
+   */
   retryFailed(options?: BulkOptions): Promise<number>;
   /** Calls `Job.runNow` for the task's delayed jobs, and resolves to their number. */
   runDelayed(options?: BulkOptions): Promise<number>;

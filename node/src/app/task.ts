@@ -46,6 +46,8 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
   /**
    * Creates one job for each list of arguments, as one batch. After an error, no job has been
    * stored, unless its `outcome` is `maybe_applied`.
+   *
+   * If different calls have one key, this submits the first and emits a `PinfoldWarning`.
    */
   submitMany(calls: readonly Readonly<Args>[]): Promise<Job<Result>[]>;
   /**
@@ -53,6 +55,8 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    * one job, and a rollback none. This needs no server: a worker submits the job later.
    *
    * In a transaction of better-sqlite3, it inserts the row during the call, and throws any error.
+   *
+   * A missing table causes INVALID_STATE.
    */
   submitIn(client: SqlClient, ...args: Args): Promise<void>;
   /**

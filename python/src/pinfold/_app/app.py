@@ -182,6 +182,16 @@ class App(Scheduling):
     ) -> Any:
         """A decorator that defines a task. Use it as ``@app.task`` or ``@app.task(...)``.
 
+        A decorator below this one that uses ``functools.wraps`` may supply parameters, by keyword
+        or as the first positional arguments. If its wrapper takes ``*args`` or ``**kwargs``, a
+        missing argument fails only in the worker, unless the wrapper has a ``__signature__``.
+        Annotate a parameter that is supplied by position with its class, and import that class at
+        run time. Otherwise optional positional arguments can be converted with the annotations of
+        the wrong parameters.
+
+        mypy cannot check the calls of a ``def`` task whose return annotation is a bare ``Any``, so
+        use ``object`` there.
+
         :param name: The name of the task, which must be unique in the application. The default is
             the name of the function.
         :param aliases: Former names of the task. Workers also run the jobs that have these names,
@@ -237,6 +247,10 @@ class App(Scheduling):
 
         An ``async def`` generator runs on the handlers' event loop. If the code before ``yield``
         raises, the worker does not start. A failing clean-up is logged.
+
+        The handlers see the context variables that a lifespan sets. A lifespan that returns an
+        asynchronous object must be an ``async def`` function or a ``functools.partial`` of one.
+        With a ``lambda``, the worker does not start.
         """
         self._hooks.add_lifespan(function)
         return function
@@ -249,6 +263,14 @@ class App(Scheduling):
         can fail the attempt, but can neither replace the result nor suppress a failure. The first
         middleware is the outermost. Both ``def`` and ``async def`` work around either kind of
         handler.
+
+        The result has already been encoded, so changing it has no effect. If the handler returns
+        another job's output, the middleware sees that placeholder. If a middleware does not run the
+        handler exactly once, the attempt fails with an error that names it.
+
+        A middleware that is written with ``@contextmanager`` reads ``task.result``. If the attempt
+        is cancelled while an ``async def`` middleware waits before its ``yield``, the middleware
+        receives :class:`asyncio.CancelledError`.
         """
         self._hooks.add_middleware(function)
         return function
@@ -258,6 +280,8 @@ class App(Scheduling):
 
         The function receives the name of the task and the job's metadata, which it can change. If
         it raises, nothing is submitted. It does not run for the jobs of a schedule.
+
+        The function cannot be asynchronous. An entry that it sets to ``None`` is left out.
         """
         self._hooks.add_on_submit(function)
         return function

@@ -100,6 +100,14 @@ class Job(Generic[R_co]):
         Pass it to ``submit``, also inside lists, dictionaries and dataclasses: the new job waits
         for this one, and receives the value. If a handler returns it, the handler's job ends as
         this one ends. Using it as a value raises an error.
+
+        The value arrives as if it had been submitted directly, even if the annotations differ. A
+        union receives the member with the name of the returned class, or else the first that fits.
+        Without an annotation, the receiver gets plain JSON data, except that added types, bytes,
+        sets, deques and annotated integer keys are restored.
+
+        A type that lacks one of the result's fields receives the value without it, but only after
+        every worker has declined the job, or if the arguments exceed 500,000 bytes.
         """
         return cast(R_co, self._output)
 
@@ -109,6 +117,9 @@ class Job(Generic[R_co]):
 
         The new job receives the result, or a :class:`JobFailure` if this job has failed or was
         cancelled. A handler cannot return an outcome.
+
+        The new job waits again if this one is retried before it starts, and fails if this one is
+        deleted.
         """
         return cast(R_co, self._outcome)
 
@@ -117,6 +128,9 @@ class Job(Generic[R_co]):
 
         Raises :class:`JobFailedError` if the job has failed permanently or was cancelled. After a
         timeout the job continues, and the error says what the job is waiting for.
+
+        After a timeout, the call takes up to 0.5 seconds more to find out why the job is
+        unfinished.
         """
         return complete(self._result(self._connection.call_blocking, timeout))
 
@@ -145,6 +159,10 @@ class Job(Generic[R_co]):
     ) -> bool:
         """Cancels the job and notifies its handler. Returns ``False`` if it had finished.
 
+        Cancelling a workflow reads all waiting jobs of the App. It works on a job that has already
+        failed, so an interrupted call can be repeated. It does not consider failed jobs, so it also
+        cancels a part that a failed job would need after a retry. Retry that part too.
+
         :param workflow: Whether to also cancel every unfinished job that only this one needs. The
             method then returns ``True`` if it has cancelled any job.
         """
@@ -166,6 +184,9 @@ class Job(Generic[R_co]):
 
         Returns ``False`` if the job is unfinished or done. Also returns ``False``, and logs why, if
         it needs a cancelled job, or if an unfinished job has its key or blocks its schedule.
+
+        A handler that has returned an output does not run again, unless the output can never arrive
+        because a job was deleted or would close a cycle.
         """
         return complete(self._change(self._connection.call_blocking, timeout, "retry"))
 
@@ -201,7 +222,10 @@ class Job(Generic[R_co]):
         return await self._info(within(self._connection.call_async, timeout))
 
     def workflow(self, timeout: float | None = None) -> WorkflowCounts:
-        """Counts this job and all the jobs that it waits for, directly or not, by state."""
+        """Counts this job and all the jobs that it waits for, directly or not, by state.
+
+        This reads each job of the workflow, and does not count those that have been deleted.
+        """
         return complete(self._workflow(within(self._connection.call_blocking, timeout)))
 
     async def workflow_async(self, timeout: float | None = None) -> WorkflowCounts:

@@ -47,6 +47,10 @@ class Management:
     ) -> list[JobInfo]:
         """Returns a page of jobs in the order of submission. Only the last page is short.
 
+        The pages list every job that matches throughout the listing, or the call fails with
+        ``CONNECTION_LOSS``. On Apache ZooKeeper, it downloads the arguments of every job that it
+        examines.
+
         :param state: Selects the jobs in this state.
         :param task: Selects the jobs of this task, or of the task with this name.
         :param after: The ID of the last job on the previous page.
@@ -71,7 +75,11 @@ class Management:
         return await self._jobs(self._endpoint.call_async, query, timeout)
 
     def counts(self, timeout: float | None = None) -> JobCounts:
-        """Returns the number of jobs in each state. This reads the unfinished and failed jobs."""
+        """Returns the number of jobs in each state. This reads the unfinished and failed jobs.
+
+        On Apache ZooKeeper, the call also downloads the arguments of the jobs that it examines, and
+        limits each sample to about 64 MiB.
+        """
         return complete(self._counts(self._endpoint.call_blocking, timeout))
 
     async def counts_async(self, timeout: float | None = None) -> JobCounts:

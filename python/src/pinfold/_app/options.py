@@ -45,7 +45,11 @@ class TaskOptions(PlainTaskOptions, total=False):
     """The earliest time at which the job can start. It must have a time zone."""
     key: str | Callable[..., object] | None
     """An idempotency key, or a function that computes it from the task's arguments. While a job of
-    this task with the same key exists, submitting returns that job."""
+    this task with the same key exists, submitting returns that job.
+
+    The task ``a:b`` with the key ``c`` is stored like ``a`` with the key ``b:c``, so a submit of
+    one fails with ``INVALID_ARGUMENT`` while the other has the key.
+    """
     key_until: Literal["started", "finished", "deleted"] | None
     """How long an earlier job with the same key prevents a new one. The default is ``deleted``, or
     ``started`` with ``replace``."""
@@ -61,7 +65,23 @@ class TaskOptions(PlainTaskOptions, total=False):
     is cancelled. It receives a :class:`JobFailure`, unless it has no parameter."""
     submit_once: bool | None
     """Whether a later attempt finds the jobs that an earlier one has submitted with the same task,
-    key and arguments, instead of submitting them again."""
+    key and arguments, instead of submitting them again.
+
+    The submits must also have the same ``after``. The order of a list counts, but not that of the
+    submits, of a set or of an object's keys. A handler that makes the same submit twice gets two
+    jobs, and its next attempt finds both. The option does not cover a submit to another App's
+    queue, or one after the handler has returned.
+
+    The earlier job is returned in any state. Its result is kept until the submitting job is done or
+    deleted, unless the earlier submit found an existing job by its key. If the job was done and has
+    been forgotten or purged, its ID is still returned. If it was deleted without a result, it is
+    submitted again.
+
+    ``task.options`` can turn the option on for one job. A submit from a thread that the option does
+    not cover is repeated by the next attempt. ``pinfold work`` emits a :class:`RuntimeWarning` for
+    it if all attempts in the process have the option, and the thread was started after the
+    lifespans.
+    """
     limit_key: str | Callable[..., object] | None
     """The key that the limits count by, or a function that computes it from the task's arguments.
     The default is the task's name."""
@@ -79,7 +99,14 @@ class DefinitionOptions(TaskOptions, total=False):
     retry_on: RetryOn | None
     """The exception classes that lead to another attempt, or a function that receives an exception
     and returns whether it does. Any other exception fails the job at once. :class:`Retry`, a time
-    limit and a crash are always retried. By default, every exception is."""
+    limit and a crash are always retried. By default, every exception is.
+
+    The worker tests the exception that leaves the outermost middleware, and subclasses match too.
+    An exception group is retried if it matches, or if each member matches or is a ``Retry`` or
+    ``GiveBack``. Otherwise the job fails with the first other member. A function must be
+    synchronous. If it raises, that is logged, and the job fails at once with the handler's
+    exception.
+    """
 
 
 def check_defaults(

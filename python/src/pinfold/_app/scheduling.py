@@ -38,6 +38,12 @@ class Scheduling(Management):
         schedule again has no effect. Raises :class:`InvalidArgumentError` if a schedule with this
         name is declared with :meth:`Task.schedule`.
 
+        A replaced schedule stays paused if it was, and keeps its due times if its timing is
+        unchanged. A copy of a task that sets a key or a delay is rejected.
+
+        If a worker later declares the same name, the added schedule stays, and the worker logs a
+        warning. Once it is removed, the next worker to start stores the declared one.
+
         :param task: The task or its name. The schedule keeps the options that the task has now,
             including those of ``task.options(...)``.
         :param options: Either ``cron`` or ``every``, and other options of :meth:`Task.schedule`.

@@ -134,6 +134,8 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
 
         All arguments are checked before anything is sent. If sending fails, some of the jobs may
         exist. Set ``key`` to a function to make the call safe to repeat.
+
+        The method raises if different calls have one key.
         """
         return complete(self._submit_many(self._app._endpoint.submit_blocking, calls))
 

@@ -23,6 +23,10 @@ class TaskManagement(Generic[R]):
 
     Each method has a form for asyncio, and raises :class:`CallTimeoutError` after ``timeout``
     seconds. A call that has changed only some of the jobs can be repeated.
+
+    A call that changes many jobs can miss one that enters the selected state meanwhile. It skips
+    the jobs whose ACL does not let the caller read them, although ``purge`` then fails with
+    ``NO_AUTH`` after deleting the others.
     """
 
     name: str
@@ -62,6 +66,8 @@ class TaskManagement(Generic[R]):
         The limit replaces that of an earlier call, and ``set_limit(None)`` removes it. The limits
         in the options of each job apply as well.
 
+        The jobs of the task's aliases share the limit. A limit of 0 is rejected.
+
         :param max_running: The maximum number of jobs that run at the same time.
         :param max_starts: The maximum number of attempts that start within any ``period``.
         :param period: The period of ``max_starts``.
@@ -82,7 +88,10 @@ class TaskManagement(Generic[R]):
         await self._manage(self._call_async, timeout, "limit", *terms)
 
     def counts(self, timeout: float | None = None) -> JobCounts:
-        """Returns the number of the task's jobs in each state. This reads all jobs of the App."""
+        """Returns the number of the task's jobs in each state. This reads all jobs of the App.
+
+        The counts are never estimates, and ``workers`` counts all workers.
+        """
         return complete(self._counts(self._call_blocking, timeout))
 
     async def counts_async(self, timeout: float | None = None) -> JobCounts:
@@ -108,6 +117,10 @@ class TaskManagement(Generic[R]):
         The jobs are deleted permanently, and ``on_failure`` is not submitted for them. A job that
         still needs one of them fails.
 
+        A call that waits for a purged job fails with ``NO_NODE``, and the jobs that have failed
+        because of it stay failed. A running handler is notified as after a cancellation, and its
+        outcome is discarded. Its job keeps its limits until the handler has ended.
+
         :param error_type: Selects only the jobs with this :attr:`JobInfo.error_type`.
         """
         return complete(self._purge(self._call_blocking, timeout, state, error_type))
@@ -120,6 +133,9 @@ class TaskManagement(Generic[R]):
 
     def retry_failed(self, *, error_type: str | None = None, timeout: float | None = None) -> int:
         """Retries the task's failed jobs like :meth:`Job.retry`, and returns how many it retried.
+
+        Cancelled jobs are left out. The jobs are retried together, so a job that needs several of
+        them does not fail again in between.
 
         :param error_type: Selects only the jobs with this :attr:`JobInfo.error_type`.
         """
