@@ -75,6 +75,10 @@ export class LeaderElection {
    * If `work` resolves or rejects with another error while it leads, this method resigns and
    * settles in the same way.
    *
+   * After a loss, a `PinfoldError` or `AbortError` is also absorbed as a `cause`, or as a whole
+   * `AggregateError` or `SuppressedError`. To limit a request, race it with `AbortSignal.timeout`.
+   * If the server has stopped responding, that `TimeoutError` ends only the term.
+   *
    * A stop aborts `term.signal`, waits for `work`, and only then resigns. The result is undefined
    * if `work` has returned no value after the stop, and if the client is closed. If the session
    * expires on a client without `renewSession`, this method rejects with SESSION_EXPIRED.
@@ -132,7 +136,7 @@ export class LeaderElection {
    *     }
    *
    * Aborting the signal of the options aborts that of the current term, and the loop then rejects
-   * with CANCELLED.
+   * with CANCELLED. A `term.write` that loses its connection also aborts the term's signal.
    */
   async *terms(
     data?: DataLike,

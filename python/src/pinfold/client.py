@@ -51,6 +51,9 @@ class Client(Session):
     Callbacks are called on one thread of the client, in the order the session saw the events.
     Calls, `close` included, are allowed in callbacks. Those that wait for what others do, such as
     for a lock or a result, raise :class:`WouldDeadlockError` there: no event would come meanwhile.
+
+    This client cannot run an ``async def`` callback, and issues a ``RuntimeWarning`` when you
+    register one. State watches, caches, observers and groups reject it with ``TypeError``.
     """
 
     _watch = Watch

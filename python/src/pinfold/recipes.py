@@ -138,7 +138,11 @@ class _ContextManager(_recipes.Held):
 
 class Hold(_ContextManager, _recipes.Hold):
     """A lock or a lease; as a context manager it is released at the end of the block, and the
-    block raises :class:`ClaimLostError` at its end if it was lost meanwhile."""
+    block raises :class:`ClaimLostError` at its end if it was lost meanwhile.
+
+    Entering a hold that has ended raises :class:`ClaimLostError`. If the block raises while its
+    client closes, you receive that exception, and not the :class:`ClosedError` of the release.
+    """
 
 
 class Leadership(_ContextManager, _recipes.Leadership):
@@ -148,7 +152,10 @@ class Leadership(_ContextManager, _recipes.Leadership):
 
 class Term(_ContextManager, _recipes.Term):
     """A leadership of :meth:`LeaderElection.terms`; as a context manager it resigns at the end of
-    the block. Look at ``held``, or wait for ``wait_lost``, to know when to stop."""
+    the block. Look at ``held``, or wait for ``wait_lost``, to know when to stop.
+
+    The block is entered even if the term was just lost, so check ``held`` first.
+    """
 
 
 class Scope(_recipes.Scope):
@@ -212,6 +219,9 @@ class LeaderElection(_recipes.LeaderElection):
         for it, and only then resigns. It returns ``None`` if no call of ``work`` has returned a
         value after the stop, and if the client is closed.
 
+        After a loss, Pinfold's errors are also absorbed as a ``__cause__`` or as a whole exception
+        group.
+
         :param data: The data that identifies this candidate to other clients.
         :param stop_on_signals: Whether SIGINT and SIGTERM stop this call, which must then run on
             the main thread. After resigning, it calls the application's own handler. A signal that
@@ -239,7 +249,11 @@ class LeaderElection(_recipes.LeaderElection):
         session's end, in the client's next one. Ends with the client, and by
         :class:`CallTimeoutError` when a term does not come within ``timeout`` seconds.
 
-        A term's session may be another than the client's: write by :meth:`Hold.write`."""
+        A term's session may be another than the client's: write by :meth:`Hold.write`.
+
+        A term's block absorbs the same errors as :meth:`run`. The loop warns once if it rejoins
+        after an expiry and the client lacks ``renew_session``.
+        """
         return self._terms(self._looping(), data, timeout)
 
     def _terms(

@@ -77,7 +77,8 @@ export interface Assignment {
 /**
  * Does a task and answers its result, or a promise of it; nothing, or null, is an empty result. A
  * throw fails the attempt with the error's message as the reason; the stack is in the dead letter
- * and in the event `task_failed`. Up to `capacity` calls run at a time.
+ * and in the event `task_failed`. Up to `capacity` calls run at a time. A handler keeps its slot
+ * until its promise settles.
  */
 export type TaskHandler = (
   assignment: Assignment,

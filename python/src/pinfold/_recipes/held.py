@@ -60,6 +60,14 @@ class Held(RecipeHandle):
 
         The callback is called before another client can acquire the resource. It also runs if the
         client is closed. On the asyncio client, it can be an ``async def`` function.
+
+        The callbacks of one hold run in order, so first register the one that stops the work. While
+        another callback waits for a call, a second thread delivers losses, so this callback can
+        overlap that one.
+
+        The callback runs on your own thread if you register it after the loss, or if ``run`` or
+        ``terms`` leaves a term that is still held. Only then do ``SystemExit`` and
+        ``KeyboardInterrupt`` propagate to your code.
         """
         self._callbacks.append(self._client._router.checked(callback))
         if self.reason is not None:

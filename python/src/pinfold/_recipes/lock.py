@@ -66,6 +66,10 @@ class Lock(LockQueue):
 
         Other clients can read ``data`` to identify the holder. Raises :class:`CallTimeoutError` if
         the lock is not acquired within ``timeout`` seconds.
+
+        Cancelling the wait removes the client from the queue. Prefer ``with lock.hold():``, which
+        releases the lock if a signal handler raises while it acquires or releases. The result of
+        this method is lost if the exception arrives before your code has stored it.
         """
         return self._acquisition(timeout, "lock_acquire", self.path, data, self.layout).run()
 

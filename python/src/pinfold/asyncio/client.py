@@ -69,6 +69,9 @@ class Client(Session):
 
     It may be made before there is an event loop, and used in one loop after another, by one at a
     time. Other threads may make calls for ``asyncio.run_coroutine_threadsafe``.
+
+    An ``async def`` callback runs as a task, so such callbacks start in order but can overlap.
+    Those of a state watch, cache, observer or group never overlap.
     """
 
     _watch = Watch

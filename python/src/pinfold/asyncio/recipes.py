@@ -149,7 +149,20 @@ class _ContextManager(_recipes.Held):
 
 class Hold(_ContextManager, _recipes.Hold):
     """A lock or a lease. ``async with`` makes it the scope of the work: the block is cancelled
-    when it is lost, and then raises :class:`ClaimLostError`; at its end it is released."""
+    when it is lost, and then raises :class:`ClaimLostError`; at its end it is released.
+
+    Entering a hold that has ended raises :class:`ClaimLostError`. If the block raises or is
+    cancelled while its client closes, you receive that exception, and not the :class:`ClosedError`
+    of the release. A release ends ``wait_lost`` but does not cancel the block. To stop a block from
+    outside, cancel its task.
+
+    If a task loses several holds, it is cancelled once, so the later losses do not interrupt its
+    ``finally`` clauses. The outermost lost block raises :class:`ClaimLostError`. If the task
+    swallows that shared cancellation, it is cancelled again.
+
+    If a block outlives its loss by 5 seconds, Python 3.10 and 3.11 cancel it again. They do so at
+    once if ``asyncio.wait_for`` has dropped the cancellation.
+    """
 
 
 class Leadership(_ContextManager, _recipes.Leadership):
@@ -226,6 +239,9 @@ class LeaderElection(_recipes.LeaderElection):
         for it, and only then resigns. It returns ``None`` if no call of ``work`` has returned a
         value after the stop, and if the client is closed.
 
+        After a loss, Pinfold's errors are also absorbed as a ``__cause__`` or as a whole exception
+        group.
+
         :param data: The data that identifies this candidate to other clients.
         :param stop_on_signals: Whether SIGINT and SIGTERM stop this call, which must then run on
             the main thread. After resigning, it calls the application's own handler. A signal that
@@ -250,7 +266,11 @@ class LeaderElection(_recipes.LeaderElection):
         session's end, in the client's next one. Ends with the client, and by
         :class:`CallTimeoutError` when a term does not come within ``timeout`` seconds.
 
-        A term's session may be another than the client's: write by :meth:`Hold.write`."""
+        A term's session may be another than the client's: write by :meth:`Hold.write`.
+
+        A term's block absorbs the same errors as :meth:`run`. The loop warns once if it rejoins
+        after an expiry and the client lacks ``renew_session``.
+        """
         return self._terms(self._looping(), data, timeout)
 
     async def _terms(
@@ -618,7 +638,11 @@ class Worker(_Background, _recipes.Worker):
     that raises fails the attempt; a coroutine is cancelled when its task is given to another.
     Any other cancellation fails the attempt.
 
-    A plain function runs directly on the event loop, and blocks the loop until it returns."""
+    A plain function runs directly on the event loop, and blocks the loop until it returns.
+
+    Run blocking handlers on :class:`pinfold.Worker`. A thread of ``asyncio.to_thread`` keeps
+    running after a cancellation, and does not count towards ``capacity``.
+    """
 
     def _prepare(self) -> None:
         super()._prepare()
