@@ -148,23 +148,20 @@ def tab(title: str, block: str) -> str:
 def link_references(markdown: str, page: str) -> str:
     """Links the pages about each language to its generated reference, which only the site has."""
     for language, start in REFERENCES.items():
-        anchor = f'<a href="../api/{start}">'
-        if page == f"reference/{language}.md":
-            markdown = re.sub(r"\[(\w+ API)\]\(api\.md\)", rf"{anchor}\1</a>", markdown)
-        elif page == "reference/api.md":
-            row = rf"(\({language}\.md\) \| )(\w+)"
-            markdown = re.sub(row, rf"\1{anchor}All names, by \2</a>", markdown)
-    if page == "reference/python.md":
+        if page == f"languages/{language}.md":
+            link = f'<a href="../api/{start}">API reference</a>'
+            markdown = markdown.replace("API reference", link, 1)
+    if page == "languages/python.md":
         for name in most_used_python_names():
             markdown = markdown.replace(f"`{name}`", f"[`{name}`][pinfold.{name}]", 1)
-    if page == "reference/rust.md":
+    if page == "languages/rust.md":
         crate = r'<a href="../api/rust/\1/index.html"><code>\1</code></a>'
         markdown = re.sub(r"`(pinfold_\w+)`", crate, markdown)
     return markdown
 
 
 def most_used_python_names() -> list[str]:
-    page = (ROOT / "docs/reference/python.md").read_text().split("\n## ")[0]
+    page = (ROOT / "docs/languages/python.md").read_text().split("\n## ")[0]
     return re.findall(r"`(\w+)`", " ".join(re.findall(r"(?m)^\| (.+?) \|", page)))
 
 

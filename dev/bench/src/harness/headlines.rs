@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 
 use super::comparison::{Outcome, Ratio};
-use super::target::Metric::{self, Median, Memory, ServerCpu, SubmitRate, Throughput, TotalCpu};
+use super::target::Metric::{self, Median, Memory, SubmitRate, Throughput};
 
 /// The title, the row and the metric of each result, in the order of the page.
 const HEADLINES: &[(&str, &str, Metric)] = &[
@@ -11,22 +11,11 @@ const HEADLINES: &[(&str, &str, Metric)] = &[
     ("Drain with 2,000 slots, Node", "tasks-node-2000", Throughput),
     ("Drain under pinfold work, Node", "tasks-node-work", Throughput),
     ("Drain under pinfold work, Python", "tasks-python", Throughput),
-    ("Drain with a fleet of 20, Node", "fleet-20", Throughput),
-    ("Drain with a fleet of 200, Node", "fleet-200", Throughput),
-    ("CPU time per task with 100 slots, Node", "tasks-node", TotalCpu),
-    ("CPU time with a key and a time limit, Node", "tasks-options", TotalCpu),
-    ("CPU time per task, Python", "tasks-python", TotalCpu),
     ("Submit in bulk, Node", "tasks-node", SubmitRate),
-    ("One task to its result, Node", "tasks-node", Median),
-    ("Fan-in of 10,000 parts, Node", "fan-in-node", Throughput),
+    ("One job to its result, Node", "tasks-node", Median),
     ("Chain of 1,000 steps, Node", "chain-node", Throughput),
-    ("Drain on three servers, Node", "tasks-node-3", Throughput),
-    ("Two slots, 30 ms between three servers, Node", "tasks-distant", Throughput),
-    ("Drain with 100 threads, C", "tasks-c", Throughput),
     ("Durable writes", "set", Throughput),
     ("Reads", "get", Throughput),
-    ("Server CPU time per read", "get", ServerCpu),
-    ("90% reads and 10% writes on three servers", "mixed", Throughput),
     ("Leader failover", "failover", Median),
     ("Memory for a million znodes", "fill", Memory),
 ];

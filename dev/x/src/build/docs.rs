@@ -107,7 +107,7 @@ fn rust_reference(out: &Path) -> Result<()> {
 /// Returns the front page of a reference: the first table of the language's page, in which `link`
 /// has converted each name of the first column.
 fn most_used_names(language: &str, link: impl Fn(&str) -> String) -> Result<String> {
-    let page = fs::read_to_string(workspace::root().join(format!("docs/reference/{language}.md")))?;
+    let page = fs::read_to_string(workspace::root().join(format!("docs/languages/{language}.md")))?;
     let is_row = |line: &&str| line.starts_with('|');
     let mut text = "# The most used names\n\n".to_owned();
     for row in page.lines().skip_while(|line| !is_row(line)).take_while(is_row) {
