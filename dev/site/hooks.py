@@ -85,8 +85,6 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
         r"(?m)^\d\. .*\n(?:\n|   .*\n)*", lambda item: item[0].replace("\n   ", "\n    "), markdown
     )
     markdown = re.sub(r"(?m)^\|.*", lambda row: row[0].replace("\\|", "|"), markdown)
-    # It also drops the indentation of the code in a table's cell.
-    markdown = re.sub(r"<br>`( +)", lambda line: f"<br>{'&ensp;' * len(line[1])}`", markdown)
     if "```mermaid" in markdown:
         # Without this script, the theme would download Mermaid from another site.
         script = posixpath.relpath("assets/mermaid.js", posixpath.dirname(page.url) or ".")

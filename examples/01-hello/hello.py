@@ -5,7 +5,6 @@ import sys
 import pinfold
 
 
-# [readme
 def hello(hosts: str) -> None:
     with pinfold.Client(hosts) as client:
         created = client.create("/hello", b"world")
@@ -17,7 +16,6 @@ def hello(hosts: str) -> None:
         print("children:", *sorted(name for name in names if name != "zookeeper"))
         client.delete("/hello")
         print("deleted /hello")
-    # readme]
 
 
 if len(sys.argv) > 1:

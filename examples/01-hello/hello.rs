@@ -8,7 +8,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let hosts_arg = std::env::args().nth(1);
     let server = if hosts_arg.is_none() { Some(Server::start()?) } else { None };
     let hosts = hosts_arg.or(server.as_ref().map(Server::address)).unwrap_or_default();
-    // [readme
     let client = Client::connect(Options::new(hosts)).await?;
     let acl = Acl::open_unsafe();
     let created = client.create("/hello", "world", CreateMode::Persistent, &acl).await?;
@@ -22,7 +21,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     client.delete("/hello", stat.version).await?;
     println!("deleted /hello");
     client.close().await?;
-    // readme]
     if let Some(server) = server {
         server.stop()?;
     }

@@ -4,7 +4,6 @@ import { Client, ensurePath, LeaderElection } from "pinfold";
 
 const hosts = process.env.PINFOLD_HOSTS ?? "127.0.0.1:2181";
 
-// [readme election
 const client = await Client.connect(hosts, { renewSession: true });
 await ensurePath(client, "/guide/status");
 console.log(`process ${process.pid} is a candidate`);
@@ -21,4 +20,3 @@ await new LeaderElection(client, "/guide/leader").run(
   { stopOnSignals: true },
 );
 await client.close();
-// readme]

@@ -8,7 +8,6 @@ import pinfold
 hosts = os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")
 
 
-# [readme election
 def lead(term: pinfold.Term) -> None:
     print(f"leading with token {term.token}", flush=True)
     while term.held:  # false before another process can be elected
@@ -21,4 +20,3 @@ with pinfold.Client(hosts, renew_session=True) as client:
     pinfold.ensure_path(client, "/guide/status")
     print(f"process {os.getpid()} is a candidate", flush=True)
     pinfold.LeaderElection(client, "/guide/leader").run(lead, stop_on_signals=True)
-# readme]

@@ -1,8 +1,8 @@
-// Tests that leadership passes to another client when the leader's session expires.
+// Tests that a client loses its leadership and its locks when its session expires.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { LeaderElection } from "pinfold";
+import { LeaderElection, Lock } from "pinfold";
 import { withServer } from "pinfold/testing";
 
 test(
@@ -17,3 +17,14 @@ test(
     assert.ok(second.token > first.token);
   }),
 );
+
+// [readme
+test(
+  "the lock is lost",
+  withServer(async ({ server, client }) => {
+    const hold = await new Lock(client, "/lock").acquire();
+    await Promise.all([once(hold.signal, "abort"), server.expireSession(client.sessionId)]);
+    assert.equal(hold.isHeld, false);
+  }),
+);
+// readme]

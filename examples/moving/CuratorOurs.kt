@@ -19,7 +19,7 @@ import pinfold.Semaphore
 import pinfold.TreeCache
 import kotlin.time.Duration.Companion.seconds
 
-// The Pinfold side of docs/zookeeper/curator.md. Each example matches the method of the same name
+// The Pinfold side of docs/zookeeper/clients.md. Each example matches the method of the same name
 // in curator_theirs.java.
 
 private val data = "data".encodeToByteArray()

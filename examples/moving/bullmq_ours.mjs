@@ -1,4 +1,4 @@
-// The Pinfold side of docs/jobs/bullmq.md. Each example matches the function of the same name in
+// The Pinfold side of docs/jobs/migration.md. Each example matches the function of the same name in
 // bullmq_theirs.cjs.
 
 import { App, Client, Schedules } from "pinfold";

@@ -1,8 +1,6 @@
-// The BullMQ side of docs/jobs/bullmq.md.
+// The BullMQ side of docs/jobs/migration.md.
 //
-// Each function with a doc comment becomes a table row. The doc comment is the label, and the code
-// up to the first blank line is the example. This program must print the same output as
-// bullmq_ours.mjs.
+// This program must print the same output as bullmq_ours.mjs.
 
 const { Queue, QueueEvents, Worker } = require("bullmq");
 

@@ -1,4 +1,4 @@
-"""The Pinfold side of docs/jobs/celery.md.
+"""The Pinfold side of docs/jobs/migration.md.
 
 Each example matches the function of the same name in celery_theirs.py.
 """

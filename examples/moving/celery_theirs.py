@@ -1,9 +1,8 @@
 # mypy: disable-error-code="import-untyped,import-not-found,untyped-decorator"
 # pyright: reportMissingImports=false, reportFunctionMemberAccess=false
-"""The Celery side of docs/jobs/celery.md.
+"""The Celery side of docs/jobs/migration.md.
 
-Each function with a docstring becomes a table row. The docstring is the label, and the code up to
-the first blank line is the example. This program must print the same output as celery_ours.py.
+This program must print the same output as celery_ours.py.
 """
 
 import sys

@@ -24,11 +24,9 @@ import org.apache.zookeeper.KeeperException.BadVersionException;
 import org.apache.zookeeper.data.Stat;
 
 /**
- * The Curator side of docs/zookeeper/curator.md.
+ * The Curator side of docs/zookeeper/clients.md.
  *
- * Each method with a doc comment becomes a table row. The doc comment is the label, and the code up
- * to the first blank line is the example. This program must print the same output as
- * CuratorOurs.kt.
+ * This program must print the same output as CuratorOurs.kt.
  */
 final class CuratorTheirs {
     private static final byte[] DATA = "data".getBytes();

@@ -1,4 +1,4 @@
-"""The Pinfold side of docs/zookeeper/kazoo.md.
+"""The Pinfold side of docs/zookeeper/clients.md.
 
 Each example matches the function of the same name in kazoo_theirs.py.
 """

@@ -1,9 +1,8 @@
 # mypy: disable-error-code="import-untyped,import-not-found"
 # pyright: reportMissingImports=false
-"""The kazoo side of docs/zookeeper/kazoo.md.
+"""The kazoo side of docs/zookeeper/clients.md.
 
-Each function with a docstring becomes a table row. The docstring is the label, and the code up to
-the first blank line is the example. This program must print the same output as kazoo_ours.py.
+This program must print the same output as kazoo_ours.py.
 """
 
 import queue

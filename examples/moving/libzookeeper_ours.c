@@ -1,4 +1,4 @@
-/* The Pinfold side of docs/zookeeper/libzookeeper.md. Each example matches the function of the same
+/* The Pinfold side of docs/zookeeper/clients.md. Each example matches the function of the same
  * name in libzookeeper_theirs.c.
  */
 

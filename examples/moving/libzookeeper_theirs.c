@@ -1,8 +1,6 @@
-/* The libzookeeper_mt side of docs/zookeeper/libzookeeper.md.
+/* The libzookeeper_mt side of docs/zookeeper/clients.md.
  *
- * Each function with a doc comment becomes a table row. The doc comment is the label, and the code
- * up to the first blank line is the example. This program must print the same output as
- * libzookeeper_ours.c.
+ * This program must print the same output as libzookeeper_ours.c.
  */
 
 #include <semaphore.h>

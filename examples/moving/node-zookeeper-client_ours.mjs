@@ -1,4 +1,4 @@
-// The Pinfold side of docs/zookeeper/node-zookeeper-client.md. Each example matches the function of
+// The Pinfold side of docs/zookeeper/clients.md. Each example matches the function of
 // the same name in node-zookeeper-client_theirs.cjs.
 
 import { Client, CREATOR_ACL, deleteTree, ensurePath } from "pinfold";

@@ -1,8 +1,6 @@
-// The node-zookeeper-client side of docs/zookeeper/node-zookeeper-client.md.
+// The node-zookeeper-client side of docs/zookeeper/clients.md.
 //
-// Each function with a doc comment becomes a table row. The doc comment is the label, and the code
-// up to the first blank line is the example. This program must print the same output as
-// node-zookeeper-client_ours.mjs.
+// This program must print the same output as node-zookeeper-client_ours.mjs.
 
 const zookeeper = require("node-zookeeper-client");
 

@@ -17,7 +17,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No server of {{ $labels.job }} serves clients.
-          runbook_url: docs/servers/alerts.md#a-server-is-down
+          runbook_url: docs/servers/monitoring.md#a-server-is-down
       - alert: PinfoldServerDown
         expr: >-
           up{job=~"pinfold(-.+)?", job!~".*workers?"} == 0
@@ -26,14 +26,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Server {{ $labels.instance }} does not respond.
-          runbook_url: docs/servers/alerts.md#a-server-is-down
+          runbook_url: docs/servers/monitoring.md#a-server-is-down
       - alert: PinfoldServerNotServing
         expr: pinfold_serving == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: Server {{ $labels.instance }} does not serve clients.
-          runbook_url: docs/servers/alerts.md#a-server-is-down
+          runbook_url: docs/servers/monitoring.md#a-server-is-down
       # The leader also notices a voter that service discovery has dropped, which has no `up`.
       - alert: PinfoldVoterUnavailable
         expr: synced_followers + 1 < quorum_size and on (job, instance) pinfold_leader == 1
@@ -41,14 +41,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A voter of {{ $labels.job }} is stopped or out of sync.
-          runbook_url: docs/servers/alerts.md#a-server-is-down
+          runbook_url: docs/servers/monitoring.md#a-server-is-down
       - alert: PinfoldVotersMissing
         expr: pinfold_missing_voters > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: A server that {{ $labels.instance }} lists as a voter has no vote in the ensemble.
-          runbook_url: docs/servers/alerts.md#a-server-is-down
+          runbook_url: docs/servers/monitoring.md#a-server-is-down
       # In a rolling restart, each voter transfers leadership at most once, and starts once.
       - alert: PinfoldElectionsRepeated
         expr: >-
@@ -57,21 +57,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Server {{ $labels.instance }} keeps losing its leader.
-          runbook_url: docs/servers/alerts.md#repeated-elections
+          runbook_url: docs/servers/monitoring.md#repeated-elections
       - alert: PinfoldFollowerLagging
         expr: pinfold_follower_lag_seconds > 10
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: Server {{ $labels.server }} does not keep up with the leader.
-          runbook_url: docs/servers/alerts.md#a-slow-server
+          runbook_url: docs/servers/monitoring.md#a-slow-server
       - alert: PinfoldDiskSlow
         expr: rate(pinfold_fsync_seconds_sum[5m]) / rate(pinfold_fsync_seconds_count[5m]) > 0.1
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: Log syncs on {{ $labels.instance }} take more than 100 ms on average.
-          runbook_url: docs/servers/alerts.md#a-slow-server
+          runbook_url: docs/servers/monitoring.md#a-slow-server
       - alert: PinfoldDiskPausing
         expr: >-
           increase(pinfold_fsync_seconds_count[15m])
@@ -79,14 +79,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A log sync on {{ $labels.instance }} has taken more than 2.5 seconds.
-          runbook_url: docs/servers/alerts.md#a-slow-server
+          runbook_url: docs/servers/monitoring.md#a-slow-server
       - alert: PinfoldDiskStalled
         expr: pinfold_stalled == 1
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: Writes on {{ $labels.instance }} have stalled, probably on its disk.
-          runbook_url: docs/servers/alerts.md#a-slow-server
+          runbook_url: docs/servers/monitoring.md#a-slow-server
       - alert: PinfoldDiskFilling
         expr: pinfold_disk_free_bytes / pinfold_disk_size_bytes < 0.15
         for: 2m
@@ -99,14 +99,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Server {{ $labels.instance }} cannot write snapshots, so its log keeps growing.
-          runbook_url: docs/servers/alerts.md#failed-snapshots
+          runbook_url: docs/servers/monitoring.md#failed-snapshots
       - alert: PinfoldDataLimitsDiffer
         expr: min by (job) (pinfold_data_limit_bytes) < 0.9 * max by (job) (pinfold_data_limit_bytes)
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: The servers of {{ $labels.job }} have different limits on data.
-          runbook_url: docs/servers/alerts.md#different-data-limits
+          runbook_url: docs/servers/monitoring.md#different-data-limits
       - alert: PinfoldDataLimitNear
         expr: pinfold_data_bytes / pinfold_data_limit_bytes > 0.75
         for: 5m
@@ -125,7 +125,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Server {{ $labels.instance }} refuses watches at a limit.
-          runbook_url: docs/servers/alerts.md#refused-watches
+          runbook_url: docs/servers/monitoring.md#refused-watches
       # A repair at the start can precede the first scrape, so the counter never visibly increases.
       # The series is then new, or belongs to a process that is less than an hour old.
       - alert: PinfoldFilesRepaired
@@ -136,14 +136,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Server {{ $labels.instance }} has repaired damaged files. Check its disk.
-          runbook_url: docs/servers/damaged-files.md#a-damaged-file
+          runbook_url: docs/runbook.md#a-damaged-file
       - alert: PinfoldCertificateExpiring
         expr: pinfold_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: A certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires soon.
-          runbook_url: docs/servers/alerts.md#an-expiring-certificate
+          runbook_url: docs/servers/monitoring.md#an-expiring-certificate
       - alert: PinfoldBackupOld
         # A backup that has never succeeded, or that an earlier release takes, has no time of its data.
         expr: >-
@@ -153,21 +153,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The data of the backup in {{ $labels.folder }} is more than a day old.
-          runbook_url: docs/servers/alerts.md#an-old-backup
+          runbook_url: docs/servers/monitoring.md#an-old-backup
       - alert: PinfoldBackupMissing
         expr: absent(pinfold_backup_last_success_timestamp_seconds)
         for: 26h
         labels: { severity: warning }
         annotations:
           summary: No backup has reported its metrics for more than a day.
-          runbook_url: docs/servers/alerts.md#an-old-backup
+          runbook_url: docs/servers/monitoring.md#an-old-backup
       - alert: PinfoldBackupSourceStopped
         expr: pinfold_backup_source_running == 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: The backup in {{ $labels.folder }} copies a stopped server.
-          runbook_url: docs/servers/alerts.md#an-old-backup
+          runbook_url: docs/servers/monitoring.md#an-old-backup
   - name: pinfold-queues
     rules:
       - alert: PinfoldQueueBacklog
@@ -178,7 +178,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Jobs in {{ $labels.queue }} have been due for more than 5 minutes.
-          runbook_url: docs/servers/alerts.md#a-growing-backlog
+          runbook_url: docs/servers/monitoring.md#a-growing-backlog
       - alert: PinfoldQueueWithoutWorkers
         expr: >-
           max by (job, queue) (pinfold_queue_due_jobs) > 0
@@ -188,7 +188,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Jobs in {{ $labels.queue }} are due, but it has no workers.
-          runbook_url: docs/servers/alerts.md#missing-workers
+          runbook_url: docs/servers/monitoring.md#missing-workers
       - alert: PinfoldQueueWithoutMaster
         expr: >-
           max by (job, queue) (pinfold_queue_slots) > 0
@@ -197,7 +197,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No master assigns jobs to the workers of {{ $labels.queue }}.
-          runbook_url: docs/servers/alerts.md#missing-workers
+          runbook_url: docs/servers/monitoring.md#missing-workers
       - alert: PinfoldSchedulesLate
         expr: >-
           max by (job, queue) (pinfold_queue_schedule_delay_seconds) > 60
@@ -207,21 +207,21 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Schedules of {{ $labels.queue }} are due, but no worker submits their jobs.
-          runbook_url: docs/servers/alerts.md#missing-workers
+          runbook_url: docs/servers/monitoring.md#missing-workers
       - alert: PinfoldJobsFailing
         expr: >-
           time() - max by (job, queue) (pinfold_queue_last_failure_timestamp_seconds > 0) < 15 * 60
         labels: { severity: warning }
         annotations:
           summary: Jobs in {{ $labels.queue }} have failed.
-          runbook_url: docs/servers/alerts.md#failed-jobs
+          runbook_url: docs/servers/monitoring.md#failed-jobs
       - alert: PinfoldQueuesOmitted
         expr: max by (job, reason) (pinfold_queues_omitted) == 1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: Some queues have no metrics, and so no alerts ({{ $labels.reason }}).
-          runbook_url: docs/servers/alerts.md#omitted-queues
+          runbook_url: docs/servers/monitoring.md#omitted-queues
   - name: pinfold-workers
     rules:
       - alert: PinfoldWorkerNotReady
@@ -230,13 +230,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Worker {{ $labels.instance }} cannot take jobs.
-          runbook_url: docs/servers/alerts.md#missing-workers
+          runbook_url: docs/servers/monitoring.md#missing-workers
       - alert: PinfoldWorkerCrashing
         expr: increase(pinfold_worker_child_restarts_total{reason!="retired"}[15m]) > 5
         labels: { severity: warning }
         annotations:
           summary: Processes of worker {{ $labels.instance }} keep crashing or being killed.
-          runbook_url: docs/servers/alerts.md#failed-jobs
+          runbook_url: docs/servers/monitoring.md#failed-jobs
 
   - name: pinfold-outboxes
     rules:
@@ -246,7 +246,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A job of {{ $labels.queue }} has waited in {{ $labels.table }} for over 5 minutes.
-          runbook_url: docs/servers/alerts.md#a-stuck-outbox
+          runbook_url: docs/servers/monitoring.md#a-stuck-outbox
       # This also fires if all workers have stopped, when nothing reports the age of the rows.
       - alert: PinfoldOutboxNotRelayed
         expr: >-
@@ -256,10 +256,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: No worker of {{ $labels.queue }} can read {{ $labels.table }}.
-          runbook_url: docs/servers/alerts.md#a-stuck-outbox
+          runbook_url: docs/servers/monitoring.md#a-stuck-outbox
       - alert: PinfoldOutboxRowsFailed
         expr: max by (queue, table) (pinfold_outbox_failed_rows) > 0
         labels: { severity: warning }
         annotations:
           summary: Rows in {{ $labels.table }} cannot become jobs of {{ $labels.queue }}.
-          runbook_url: docs/servers/alerts.md#a-stuck-outbox
+          runbook_url: docs/servers/monitoring.md#a-stuck-outbox

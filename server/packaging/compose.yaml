@@ -1,4 +1,4 @@
-# Three servers, two workers and Prometheus on one machine. See docs/servers/containers.md.
+# Three servers, two workers and Prometheus on one machine. See docs/servers/deployment.md.
 #
 # Warning: every container in this network can read and write all data, and Prometheus sends an
 # example token. Change both before you use this file for more than a trial.

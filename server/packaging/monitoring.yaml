@@ -1,6 +1,6 @@
 # A Prometheus for statefulset.yaml and worker/, which evaluates alerts.yml and serves the
 # autoscaler. It needs the Secret pinfold-metrics and the ConfigMap pinfold-alerts, as
-# docs/servers/containers.md shows. It loses its history when its pod is replaced.
+# docs/servers/deployment.md shows. It loses its history when its pod is replaced.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
 # An ensemble of three servers, each with its own volume. Clients connect to pinfold:2181.
-# Create the Secret pinfold-metrics first, as docs/servers/containers.md shows.
+# Create the Secret pinfold-metrics first, as docs/servers/deployment.md shows.
 apiVersion: v1
 kind: Service
 metadata:

@@ -6,7 +6,6 @@ import { Client, LeaderElection } from "pinfold";
 const hosts = process.env.PINFOLD_HOSTS ?? "127.0.0.1:2181";
 const port = Number(process.env.PORT ?? 3000);
 
-// [readme
 async function lead(term) {
   while (term.isHeld) {
     console.log(`working with token ${term.token}`);
@@ -26,4 +25,3 @@ try {
   server.close();
   await client.close();
 }
-// readme]

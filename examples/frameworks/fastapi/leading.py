@@ -12,7 +12,6 @@ from pinfold.asyncio import Client, LeaderElection, Term
 hosts = os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")
 
 
-# [readme
 async def lead(term: Term) -> None:
     while term.held:
         print(f"working with token {term.token}", flush=True)
@@ -34,4 +33,3 @@ api = FastAPI(lifespan=lifespan)
 @api.get("/leader")
 async def is_leader(request: Request) -> bool:
     return bool(request.app.state.election.is_leader)
-    # readme]

@@ -11,7 +11,6 @@ import { Jobs } from "./jobs.mjs";
 import { Mailer } from "./mailer.mjs";
 import { Receipts, ShopModule } from "./shop.mjs";
 
-// [readme
 const nest = await Test.createTestingModule({ imports: [ShopModule] })
   .overrideProvider(Mailer)
   .useValue({ send: async () => "faked" })
@@ -24,7 +23,6 @@ test(
     assert.equal(await job.result(), "faked");
   }),
 );
-// readme]
 
 test("pinfold work runs the job of a request, and shuts Nest down", async (t) => {
   const web = await NestFactory.create(ShopModule, { logger: false });

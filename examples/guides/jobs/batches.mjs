@@ -10,7 +10,6 @@ async function send(events) {
   if (!response.ok) throw new Error(`the bulk API returned HTTP ${response.status}`);
 }
 
-// [readme
 const [SIZE, WAIT_MS] = [50, 100];
 
 class Batch {
@@ -37,4 +36,3 @@ export const track = app.task(
   },
   { maxAttempts: 10 },
 );
-// readme]

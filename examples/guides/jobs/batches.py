@@ -18,7 +18,6 @@ async def send(events: list[str]) -> None:
     await asyncio.to_thread(post)
 
 
-# [readme
 SIZE, SECONDS = 50, 0.1
 
 
@@ -47,4 +46,3 @@ async def track(event: str) -> None:
     if len(batch.events) == SIZE:
         batch.closed.set()
     await asyncio.shield(batch.sent)  # Cancelling one job must not cancel the batch.
-    # readme]

@@ -5,7 +5,6 @@ import { readdir, rm, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { App, currentTask } from "pinfold";
 
-// [readme serializer
 const DIRECTORY = process.env.PAYLOAD_DIR;
 const DAY_MS = 86_400_000;
 
@@ -35,9 +34,7 @@ export const shout = app.task("shout", (text) => {
   const loud = Buffer.from(text.read().toString().toUpperCase());
   return new Payload(() => loud);
 });
-// readme]
 
-// [readme sweep
 async function earliestSubmitMs() {
   let earliest = currentTask().submittedAtMs;
   let page = await app.jobs({ limit: 1000 });
@@ -59,4 +56,3 @@ export const sweep = app.task(
   },
   { schedule: { cron: "0 3 * * *", skipOverlap: true } },
 );
-// readme]

@@ -9,7 +9,6 @@ from uuid import UUID, uuid4
 
 import pinfold
 
-# [readme serializer
 DIRECTORY = Path(os.environ["PAYLOAD_DIR"])
 
 
@@ -37,10 +36,8 @@ app = pinfold.App("/scans", serializer={Payload: (store, find)}, keep_failed=tim
 @app.task
 def shout(text: Payload) -> Payload:
     return Payload(text.read().upper)
-    # readme]
 
 
-# [readme sweep
 def earliest_submit() -> datetime:
     earliest, after = pinfold.current_task().submitted_at, None
     while page := app.jobs(after=after, limit=1000):
@@ -58,4 +55,3 @@ def sweep() -> None:
 
 
 sweep.schedule(cron="0 3 * * *", skip_overlap=True)
-# readme]

@@ -86,7 +86,7 @@ def check_names(containers: Containers, leader: str) -> None:
     # This App has no outbox. The tests of the outbox read these metrics.
     outbox = ("up", "rows", "failed_rows", "oldest_age_seconds", "receipts_age_seconds")
     exported.update(f"pinfold_outbox_{name}" for name in outbox)
-    assert exported == {*re.findall(r"pinfold_\w+", read(ROOT / "docs/reference/metrics.md"))}
+    assert exported == {*re.findall(r"pinfold_\w+", read(ROOT / "docs/servers/monitoring.md"))}
     series = re.findall(r"^pinfold_\w+", text, re.MULTILINE)
     assert exported.union(series) >= {*re.findall(r"pinfold_\w+", read(PACKAGING / "alerts.yml"))}
     for name in ("looking_count", "quorum_size", "snapshot_error_count", "uptime"):

@@ -87,7 +87,7 @@ def test_autoscaler_reaches_prometheus_and_prometheus_reaches_the_servers() -> N
     name, namespace, _ = str(address.hostname).split(".")
     assert (
         f"kubectl create namespace {namespace}\n"
-        in (ROOT / "docs/servers/containers.md").read_text()
+        in (ROOT / "docs/servers/deployment.md").read_text()
     )
     service = OBJECTS["Service", name]["spec"]
     assert [port["port"] for port in service["ports"]] == [address.port]

@@ -228,7 +228,7 @@ def test_each_alert_links_to_an_existing_section() -> None:
         page, anchor = rule["annotations"]["runbook_url"].split("#")
         titles = re.findall(r"^## (.*)", (ROOT / page).read_text(), re.MULTILINE)
         assert anchor in [title.lower().replace(" ", "-") for title in titles], rule["alert"]
-        assert rule["alert"] in (ROOT / "docs/servers/alerts.md").read_text()
+        assert rule["alert"] in (ROOT / "docs/servers/monitoring.md").read_text()
 
 
 def test_promtool_accepts_the_configuration() -> None:

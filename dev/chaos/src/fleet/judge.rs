@@ -1,4 +1,4 @@
-//! Checks a ledger against the promises of docs/jobs and docs/reference/work.md.
+//! Checks a ledger against the promises of docs/jobs.
 //!
 //! Every rule compares the order of lines and never a duration, so a slow machine causes no
 //! violation. It can cause timeouts and outages, but the ledger records those.

@@ -1,5 +1,5 @@
 //! Runs jobs while every certificate and both authorities are replaced, in the order of
-//! docs/servers/credentials.md, and then restarts the servers in turn.
+//! docs/servers/security.md, and then restarts the servers in turn.
 
 use super::LANGUAGES;
 use super::job::NewJob;

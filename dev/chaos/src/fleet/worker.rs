@@ -1,7 +1,7 @@
 //! Runs `pinfold work` for one language, injects faults into it, and records them in the ledger.
 //!
 //! Only the supervisor is frozen. If its whole machine froze, handlers could overlap, as
-//! docs/jobs/limits.md warns.
+//! docs/jobs/keys.md warns.
 
 use super::history::{History, Line};
 use super::ledger::Ledger;

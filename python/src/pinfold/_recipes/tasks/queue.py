@@ -46,7 +46,7 @@ class TaskQueue:
 
         :param payload: The payload of the task, up to 1,000,000 bytes.
         :param options: The task's scheduling, retries, deadlines and limits, such as ``priority``
-            or ``max_attempts``. ``docs/reference/task-queue.md`` describes each of them.
+            or ``max_attempts``. See "Submit options" in ``docs/reference/task-queue.md``.
         :raises InvalidArgumentError: If the payload is too large or an option is invalid.
         """
         options.setdefault("max_waiting", self._max_waiting)
