@@ -8,7 +8,6 @@ mod attributes;
 mod c;
 mod errors;
 mod kotlin;
-mod moving;
 mod node;
 mod notices;
 mod python;

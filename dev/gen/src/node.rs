@@ -205,7 +205,7 @@ fn kinds(out: &mut String, name: &str, options: &[Arg]) {
 }
 
 /// Formats the default value of an option for documentation.
-pub(super) fn default_of(arg: &Arg) -> String {
+fn default_of(arg: &Arg) -> String {
     match arg.default {
         Some(Default::Empty) | None => "none".to_owned(),
         Some(default) => literal(default),
@@ -414,7 +414,7 @@ fn pascal(name: &str) -> String {
     name.split('_').map(capitalized).collect()
 }
 
-pub(super) fn camel(name: &str) -> String {
+fn camel(name: &str) -> String {
     let mut words = name.split('_');
     let first = words.next().unwrap_or_default().to_owned();
     first + &words.map(capitalized).collect::<String>()

@@ -1,18 +1,12 @@
-//! Fills the generated regions of Markdown pages with tested example code and with tables.
+//! Fills the generated regions of Markdown pages with tested example code.
 //!
 //! A region starts with `<!-- from SOURCE -->` and ends with `<!-- end -->`. `SOURCE` is one of:
 //!
 //! - The path of a file, which is copied as a code block. If the file has lines that contain
 //!   `[readme` and `readme]`, only the part between them is copied.
 //! - `PATH#NAME`, which copies the part of that file between `[readme NAME` and `readme]`.
-//! - `submit_options in python` or `submit_options in node`, which produces a table of the options
-//!   as they are named in that language.
-//! - `kazoo in examples/moving`, or the same form with another library, which produces the
-//!   comparison table for that library.
 
-use super::{moving, node};
 use crate::Outputs;
-use pinfold_glue::api::API;
 use std::fs;
 use std::path::{Path, PathBuf};
 use xtask::build::workspace;
@@ -32,23 +26,8 @@ fn read(file: impl AsRef<Path>) -> Option<String> {
 }
 
 fn block(source: &str) -> Option<String> {
-    match source.split_once(" in ") {
-        Some((set, "python")) => options(set, str::to_owned),
-        Some((set, "node")) => options(set, node::camel),
-        Some((peer, "examples/moving")) => moving::table(peer),
-        _ => Some(fenced(source, &read(source.split('#').next()?)?)),
-    }
-}
-
-/// Returns a Markdown table of the options in `set`, with each name converted by `rename`.
-fn options(set: &str, rename: impl Fn(&str) -> String) -> Option<String> {
-    let set = API.option_sets.iter().find(|known| known.name == set)?;
-    let rows = set.options.iter().map(|arg| {
-        let name = rename(arg.name);
-        let default = node::default_of(arg);
-        format!("| `{name}` | {default} | {} |\n", arg.doc)
-    });
-    Some(format!("| Option | Default | Description |\n|---|---|---|\n{}", rows.collect::<String>()))
+    let program = read(source.split('#').next()?)?;
+    Some(fenced(source, &program))
 }
 
 /// Returns the part of `program` that `source` names, as a code block.
@@ -116,7 +95,7 @@ fn excerpt(program: &str, name: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{excerpt, fenced, options, splice};
+    use super::{excerpt, fenced, splice};
 
     #[test]
     fn splice_replaces_only_the_region() {
@@ -135,12 +114,5 @@ mod tests {
         assert_eq!(excerpt(program, "two").as_deref(), Some("c\n"));
         assert_eq!(excerpt(program, "").as_deref(), Some("a\nb\nc\n"));
         assert_eq!(excerpt(program, "three"), None);
-    }
-
-    #[test]
-    fn options_table_uses_the_naming_of_the_language() {
-        let table = options("submit_options", super::node::camel).unwrap_or_default();
-        assert!(table.contains("\n| `maxAttempts` | 0 | The maximum number"), "{table}");
-        assert_eq!(options("no_options", str::to_owned), None);
     }
 }

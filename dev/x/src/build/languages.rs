@@ -99,7 +99,7 @@ pub fn source(example: &str, extension: &str) -> Result<PathBuf> {
 ///
 /// The search ignores case, underscores and extensions, so it finds both `kazoo_ours.py` and
 /// `CuratorOurs.kt`.
-pub fn comparison(library: &str, side: &str) -> Result<PathBuf> {
+pub(crate) fn comparison(library: &str, side: &str) -> Result<PathBuf> {
     let wanted = format!("{library}{side}");
     let is_wanted = |path: &PathBuf| {
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();

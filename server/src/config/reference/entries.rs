@@ -113,7 +113,7 @@ const STORAGE: &[SettingDoc] = settings! {
 const ENSEMBLE: &[SettingDoc] = settings! {
     /// A member of the ensemble, as `HOST:PEER_PORT:ELECTION_PORT[:observer][;[HOST:]CLIENT_PORT]`.
     /// Each server reads its own ID from the `myid` file in `dataDir`. See
-    /// [Ensembles](../servers/ensembles.md).
+    /// [Ensembles](../servers/tutorial.md#move-to-real-machines).
     "server.<id>";
     /// The path of a file that contains all `server.<id>` lines and nothing else. The server
     /// updates this setting after a `reconfig`. Only read from zoo.cfg.

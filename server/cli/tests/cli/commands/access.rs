@@ -69,7 +69,7 @@ async fn connect(server: &Server, credentials: &'static str, default_acl: Vec<Ac
     Client::connect(Options { auth, default_acl, ..Options::new(server.address()) }).await.unwrap()
 }
 
-/// Starts the server of docs/servers/access-control.md, and returns a client of its operator.
+/// Starts the server of docs/servers/security.md, and returns a client of its operator.
 async fn serve() -> (Server, Client) {
     let super_user = ("DigestAuthenticationProvider.superDigest", digest_id(OPERATOR));
     let server = Server::builder().property(super_user.0, &super_user.1).unwrap().start().unwrap();
@@ -226,7 +226,7 @@ async fn open_default_acl_is_honoured_if_it_is_given() {
     assert_eq!(operator.get_acl("/shop/tasks/t-0000000000").await.unwrap().0, Acl::open_unsafe());
 }
 
-/// Follows "Change a password" and "Remove a user" of docs/servers/credentials.md.
+/// Follows "Change a password" and "Remove a user" of docs/servers/security.md.
 #[tokio::test(flavor = "multi_thread")]
 async fn password_changes_and_reader_is_removed_while_jobs_run() {
     const RENEWED: &str = "shop:renewed";
@@ -274,7 +274,7 @@ async fn password_changes_and_reader_is_removed_while_jobs_run() {
         .await;
 }
 
-/// Follows "Remove a user" of docs/servers/credentials.md, on a server that has only a JAAS file.
+/// Follows "Remove a user" of docs/servers/security.md, on a server that has only a JAAS file.
 #[test]
 fn removed_sasl_user_cannot_log_in_and_the_logs_say_why() {
     let dir = tempfile::tempdir().unwrap();

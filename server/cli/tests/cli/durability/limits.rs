@@ -78,7 +78,7 @@ fn every_limit_setting_has_a_check() {
 
 #[test]
 fn reference_lists_every_limit_with_its_scope() {
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/limits.md");
+    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/servers/sizing.md");
     let guide = fs::read_to_string(guide).unwrap().replace('`', "");
     for Limit { name, .. } in LIMITS {
         let row = guide.lines().find(|line| line.starts_with(&format!("| {name} |")));
