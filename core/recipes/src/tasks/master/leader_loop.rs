@@ -13,12 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
-use futures::future::join3;
+use futures::future::join;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{
-    AddWatchMode, Client, Error, EventKind, SessionState, Stat, Watch, WatchEvent,
-};
+use pinfold_client::internal::watch_tree_with_sequential_data;
+use pinfold_client::{Client, Error, EventKind, SessionState, Stat, Watch, WatchEvent};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -150,6 +149,17 @@ impl LeaderLoop<'_> {
         }
     }
 
+    /// Sets the one watch that covers the whole queue. Each connection needs its own, because a
+    /// restored watch does not receive the records of new tasks.
+    async fn watch_queue(&self) -> Result<(Watch, HiddenTasks), Error> {
+        let watch = watch_tree_with_sequential_data(self.client, self.layout.root());
+        let hidden = HiddenTasks::start(self.client, self.layout).await?;
+        let mut events = watch.await?;
+        // `hidden` has already counted these changes, and the scan will include them.
+        while events.try_next().is_some() {}
+        Ok((events, hidden))
+    }
+
     /// Scans the queue, then follows it until the connection is lost.
     async fn run_connection(
         &self,
@@ -157,20 +167,13 @@ impl LeaderLoop<'_> {
         states: &mut watch::Receiver<SessionState>,
     ) -> Result<(), TermEnd> {
         scheduler.clear_backlog();
-        let (events, _, hidden) = join3(
-            // One watch covers the whole queue, and precedes every read. It is set for each
-            // connection, because the events of a restored watch have no data.
-            self.client.add_watch(self.layout.root(), AddWatchMode::PersistentRecursive),
-            // The scan compares timestamps with the servers' time, which may have changed since
-            // this session last wrote.
-            refresh_server_time(self.client, self.layout),
-            HiddenTasks::start(self.client, self.layout),
-        )
-        .await;
-        let mut events = events.map_err(TermEnd::Failed)?;
-        let scanned = async { Ok((hidden?, self.scan_queue(&mut events).await?)) };
-        let (hidden, scan) = match scanned.await {
-            Ok(scanned) => scanned,
+        // The scan compares timestamps with the servers' time, which may have changed since this
+        // session last wrote.
+        let clock = refresh_server_time(self.client, self.layout);
+        let (watched, _) = join(self.watch_queue(), clock).await;
+        let (events, hidden) = watched.map_err(TermEnd::Failed)?;
+        let scan = match self.scan_queue().await {
+            Ok(scan) => scan,
             Err(error) if classify(&error) == ErrorClass::Connection => return Ok(()),
             Err(error) => return Err(TermEnd::Failed(error)),
         };

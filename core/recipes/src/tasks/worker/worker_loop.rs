@@ -68,9 +68,11 @@ async fn try_register(
     let pause_marker = layout.paused_worker(id);
     let marker = retry_on_disconnect(client, || async {
         layout.prepare(client).await?;
+        let creator = layout.creator(client).await?;
         // The read follows the write, so it sees a pause that was set through another server.
         let marker = async { client.exists(&pause_marker).await };
-        let (prepared, marker) = join(layout.prepare_assignments(client, id), marker).await;
+        let (prepared, marker) =
+            join(creator.ensure_znodes(client, &[layout.assignments(id)]), marker).await;
         prepared.and(marker)
     });
     let capacity = if marker.await?.is_some() { 0 } else { head.capacity };

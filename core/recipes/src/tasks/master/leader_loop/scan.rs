@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::try_join3;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::internal::HeadPage;
-use pinfold_client::{Error, Stat, Watch};
+use pinfold_client::{Error, Stat};
 
 use super::{Classified, LeaderLoop, TermEnd};
 use crate::base::bulk::{self, window};
@@ -33,12 +33,10 @@ const MAX_IN_FLIGHT: usize = 256;
 impl LeaderLoop<'_> {
     /// Scans the queue and returns its current state.
     ///
-    /// This method discards the watch events that are already queued, because the scan includes
-    /// their changes. Later events stay queued and are applied after the scan. Such an event may
-    /// repeat a change that the scan has seen. This is harmless, because the last event for a path
-    /// is never older than the state that the scan found.
-    pub(super) async fn scan_queue(&self, watch: &mut Watch) -> Result<QueueSnapshot, Error> {
-        while watch.try_next().is_some() {}
+    /// The watch's events stay queued and are applied after the scan. Such an event may repeat a
+    /// change that the scan has seen. This is harmless, because the last event for a path is never
+    /// older than the state that the scan found.
+    pub(super) async fn scan_queue(&self) -> Result<QueueSnapshot, Error> {
         let controls = read_controls(self.client, self.layout);
         let (mut scan, controls, windows) =
             try_join3(self.scan_tasks_and_workers(), controls, self.read_windows()).await?;
