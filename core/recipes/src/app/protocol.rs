@@ -192,7 +192,9 @@ mod task_id {
 }
 
 fn to_line(message: &impl Serialize) -> Vec<u8> {
-    let mut line = serde_json::to_vec(message).expect("strings and integers always serialize");
+    // Most messages fit, so the line is allocated once.
+    let mut line = Vec::with_capacity(512);
+    serde_json::to_writer(&mut line, message).expect("strings and integers always serialize");
     line.push(b'\n');
     line
 }

@@ -5,6 +5,7 @@
 //! than the entries themselves, and releases it when they are removed.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The maximum number of entries in a chunk.
 const MAX_CHUNK_LEN: usize = 128;
@@ -27,11 +28,13 @@ pub(crate) struct PackedMap<K, V = ()> {
     /// The entries in ascending order. No chunk is empty.
     chunks: VecDeque<Chunk<K, V>>,
     len: usize,
+    /// The chunk that the latest search has found. It is only a hint.
+    latest_chunk: AtomicUsize,
 }
 
 impl<K, V> Default for PackedMap<K, V> {
     fn default() -> Self {
-        PackedMap { chunks: VecDeque::new(), len: 0 }
+        PackedMap { chunks: VecDeque::new(), len: 0, latest_chunk: AtomicUsize::new(0) }
     }
 }
 
@@ -95,10 +98,25 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
             let index = self.chunks.len() - 1;
             return Err(EntryPosition { index, at: self.chunks[index].len() });
         }
-        let is_before = |chunk: &Chunk<K, V>| chunk.back().is_some_and(|(last, _)| *last < key);
-        let index = self.chunks.partition_point(is_before);
+        let index = self.chunk_of(key);
         let found = self.chunks[index].binary_search_by_key(&key, |(key, _)| *key);
         found.map(|at| EntryPosition { index, at }).map_err(|at| EntryPosition { index, at })
+    }
+
+    /// Returns the first chunk that does not end before `key`.
+    fn chunk_of(&self, key: K) -> usize {
+        let is_before = |chunk: &Chunk<K, V>| chunk.back().is_some_and(|(last, _)| *last < key);
+        // Successive keys are usually close, and a binary search misses the cache at every step.
+        let latest = self.latest_chunk.load(Ordering::Relaxed);
+        if let Some(chunk) = self.chunks.get(latest)
+            && chunk[0].0 <= key
+            && !is_before(chunk)
+        {
+            return latest;
+        }
+        let index = self.chunks.partition_point(is_before);
+        self.latest_chunk.store(index, Ordering::Relaxed);
+        index
     }
 
     pub(crate) fn contains(&self, key: K) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::{FxHashMap, FxHashSet};
+use smol_str::SmolStr;
 use tokio::time::Instant;
 
 use crate::tasks::master::backlog::{AbilitySets, Candidate, LaneId, Ready};
@@ -34,7 +35,7 @@ pub(crate) struct AssignmentTerms {
     pub(crate) is_offer: bool,
     pub(crate) is_ordinary: bool,
     pub(crate) suspicion: Option<Suspicion>,
-    pub(crate) function: String,
+    pub(crate) function: SmolStr,
     pub(crate) needs_own_process: bool,
     pub(crate) key_limit: Option<Arc<KeyLimit>>,
     pub(crate) links: Links,
@@ -50,7 +51,7 @@ impl From<&TaskHead> for AssignmentTerms {
             is_offer: head.scheduling.offer,
             is_ordinary: head.is_ordinary(),
             suspicion: Suspicion::of(head),
-            function: head.options.needs.function().to_owned(),
+            function: head.options.needs.function().into(),
             needs_own_process: head.needs_own_process(),
             key_limit,
             links: head.options.links.clone(),
@@ -75,7 +76,7 @@ pub(crate) struct WorkerState {
     pub(crate) pending: FxHashMap<TaskId, AssignmentTerms>,
     pub(crate) assigned: FxHashSet<TaskId>,
     /// The function of each pending and assigned task, in case it gets a limit.
-    pub(super) functions: FxHashMap<TaskId, String>,
+    pub(super) functions: FxHashMap<TaskId, SmolStr>,
     /// The pending and assigned tasks that count against [`WorkerHead::exclusive`].
     pub(super) exclusive: FxHashSet<TaskId>,
     pub(crate) downloads: Downloads,

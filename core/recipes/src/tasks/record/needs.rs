@@ -44,7 +44,7 @@ pub(crate) fn split_functions(list: &[String]) -> (Vec<&str>, Vec<&str>) {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(from = "Vec<String>")]
 pub(crate) struct Needs {
-    entries: Vec<String>,
+    entries: Arc<[String]>,
     /// The position of the entry that names the function.
     function: Option<usize>,
 }
@@ -100,8 +100,7 @@ impl Needs {
     fn take<T>(&mut self, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
         let (at, value) =
             self.entries.iter().enumerate().find_map(|(at, entry)| Some((at, parse(entry)?)))?;
-        self.entries.remove(at);
-        *self = std::mem::take(&mut self.entries).into();
+        *self = [&self.entries[..at], &self.entries[at + 1..]].concat().into();
         Some(value)
     }
 }
@@ -109,13 +108,13 @@ impl Needs {
 impl From<Vec<String>> for Needs {
     fn from(entries: Vec<String>) -> Needs {
         let function = entries.iter().position(|entry| entry.ends_with(FUNCTION_SUFFIX));
-        Needs { entries, function }
+        Needs { entries: entries.into(), function }
     }
 }
 
 impl Serialize for Needs {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.entries.serialize(serializer)
+        self.as_slice().serialize(serializer)
     }
 }
 
@@ -167,7 +166,7 @@ impl Serialize for StoredOptions {
         if self.limit.is_none() && self.links.is_empty() {
             return StoredOptions::serialize(self, serializer);
         }
-        let mut entries = self.needs.entries.clone();
+        let mut entries = self.needs.entries.to_vec();
         for entry in self.limit.iter().map(|limit| limit.to_need()).chain(self.links.to_need()) {
             entries.insert(entries.partition_point(|other| *other < entry), entry);
         }

@@ -39,8 +39,8 @@ pub(crate) struct LaneKey {
 }
 
 impl LaneKey {
-    pub(super) fn of(Ready { head, limit, .. }: &Ready) -> LaneId {
-        Arc::new(LaneKey {
+    pub(super) fn of(Ready { head, limit, .. }: &Ready) -> LaneKey {
+        LaneKey {
             hash: FxBuildHasher.hash_one(head.options.needs.as_slice()),
             needs: head.options.needs.clone(),
             needs_master: head.options.limit.is_some() && limit.is_none(),
@@ -48,7 +48,7 @@ impl LaneKey {
             needs_own_process: head.needs_own_process(),
             links_version: head.options.links.version(),
             is_fair: !head.options.fair.is_empty(),
-        })
+        }
     }
 
     /// Returns `true` if a worker with these abilities may receive the lane's tasks.

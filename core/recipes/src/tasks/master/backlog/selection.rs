@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashSet;
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::lanes::{LaneIndex, Lanes};
@@ -26,12 +27,14 @@ use super::ring::PairId;
 use super::{Backlog, LaneId, Ready};
 use crate::tasks::record::compact::{CompactId, Moment};
 
+type Groups = SmallVec<[usize; 4]>;
+
 /// A task that comes next for some groups of workers.
 #[derive(Debug)]
 pub(crate) struct Candidate {
     pub(crate) lane: LaneId,
     /// Those groups, in ascending order.
-    pub(crate) groups: Vec<usize>,
+    pub(crate) groups: Groups,
     pub(crate) is_promotion: bool,
     index: LaneIndex,
     task: CompactId,
@@ -195,7 +198,7 @@ impl Selection {
             // Groups that follow different orders can compete for a limit, so the ring decides.
             (Some((oldest, mut groups)), Some((in_turn, others))) => {
                 if oldest.task == in_turn.task {
-                    groups.extend(&others);
+                    groups.extend_from_slice(&others);
                     groups.sort_unstable();
                 }
                 let oldest = RankedTask { turn: ring.place(oldest.pair).turn, ..oldest };
@@ -207,7 +210,7 @@ impl Selection {
     }
 
     /// Returns the first entry of the groups that follow `order` at its priority, and those groups.
-    fn peek(&mut self, order: Order, lanes: &Lanes) -> Option<(RankedTask, Vec<usize>)> {
+    fn peek(&mut self, order: Order, lanes: &Lanes) -> Option<(RankedTask, Groups)> {
         loop {
             let Reverse(entry) = *self.heaps[order as usize].peek()?;
             let groups = self.groups_for(lanes, entry.lane, entry.task, |group| {
@@ -228,11 +231,11 @@ impl Selection {
         index: LaneIndex,
         task: CompactId,
         is_next: impl Fn(usize) -> bool,
-    ) -> Vec<usize> {
+    ) -> Groups {
         let lane = &lanes[index];
         // An isolated attempt reserves a worker even if none has room.
         let reserves = lane.id.is_isolated() && !self.free.iter().any(|group| lane.runs_on(*group));
-        let mut groups = Vec::new();
+        let mut groups = Groups::new();
         for &group in if reserves { &lane.groups } else { &self.free } {
             if lane.runs_on(group)
                 && !self.refused_lanes.contains(&(index, group))

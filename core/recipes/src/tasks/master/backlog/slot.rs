@@ -175,16 +175,24 @@ impl Hash for Profile {
 
 /// The profiles of the waiting tasks.
 #[derive(Debug, Default)]
-pub(super) struct Profiles(FxHashSet<Arc<Profile>>);
+pub(super) struct Profiles {
+    all: FxHashSet<Arc<Profile>>,
+    /// The lane of the latest task, which the next one usually shares.
+    latest_lane: Option<LaneId>,
+}
 
 impl Profiles {
     pub(super) fn acquire(&mut self, ready: &Ready) -> Arc<Profile> {
-        let lane = LaneKey::of(ready);
+        let key = LaneKey::of(ready);
+        let lane = match &self.latest_lane {
+            Some(lane) if **lane == key => Arc::clone(lane),
+            _ => Arc::clone(self.latest_lane.insert(Arc::new(key))),
+        };
         let fairness_key = SmolStr::new(&ready.head.options.fair);
         let profile = Profile { lane, limit: ready.limit.clone(), fairness_key };
-        self.0.get(&profile).cloned().unwrap_or_else(|| {
+        self.all.get(&profile).cloned().unwrap_or_else(|| {
             let profile = Arc::new(profile);
-            self.0.insert(Arc::clone(&profile));
+            self.all.insert(Arc::clone(&profile));
             profile
         })
     }
@@ -192,15 +200,15 @@ impl Profiles {
     /// Drops a task's reference to its profile, and the profile itself if no other task has it.
     pub(super) fn release(&mut self, profile: Arc<Profile>) {
         if Arc::strong_count(&profile) == 2 {
-            self.0.remove(&profile);
-            if self.0.capacity() > 16 * (self.0.len() + 1) {
-                self.0.shrink_to_fit();
+            self.all.remove(&profile);
+            if self.all.capacity() > 16 * (self.all.len() + 1) {
+                self.all.shrink_to_fit();
             }
         }
     }
 
     #[cfg(test)]
     pub(super) fn has_limit(&self) -> bool {
-        self.0.iter().any(|profile| profile.limit.is_some())
+        self.all.iter().any(|profile| profile.limit.is_some())
     }
 }

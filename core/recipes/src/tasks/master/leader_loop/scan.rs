@@ -166,7 +166,7 @@ impl LeaderLoop<'_> {
         let has_rate = |terms: &AssignmentTerms| {
             terms.key_limit.as_ref().is_some_and(|limit| limit.max_starts > 0)
                 || controls
-                    .get(&terms.function)
+                    .get(terms.function.as_str())
                     .is_some_and(|control| control.limit().max_starts > 0)
         };
         let mut by_worker = BTreeMap::<String, Vec<_>>::new();
