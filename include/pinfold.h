@@ -739,7 +739,9 @@ typedef void (*pinfold_watch_fn)(void *user_data, const pinfold_watch_event_t *e
  * (data or children), so a change causes one call. Only the newest watch ID stays valid. `destroy`
  * still runs once for each read, so shared `user_data` needs a reference count, or no `destroy`.
  * For the replaced watch, it runs when the new read completes. If that read is blocking and has
- * the same `destroy`, it runs when the new watch ends instead.
+ * the same `destroy`, it runs when the new watch ends instead. A blocking read can also postpone
+ * the `destroy` calls of asynchronous reads that repeated the watcher just before it, if their
+ * replies have not been delivered yet.
  */
 typedef struct pinfold_watcher_t {
     /** The function to call for each event. Must not be NULL. */

@@ -19,15 +19,15 @@ pub extern "C" fn pinfold_reply_state(reply: *const pinfold_reply_t) -> *const c
 pub extern "C" fn pinfold_recipe_event_member(
     event: Option<&pinfold_recipe_event_t>,
 ) -> *const c_char {
-    let event = event.filter(|it| [40, 41, 42].contains(&it.kind));
-    event.map_or(c"".as_ptr(), |it| it.worker)
+    let event = event.filter(|event| [40, 41, 42].contains(&event.kind));
+    event.map_or(c"".as_ptr(), |event| event.worker)
 }
 
 /// The member's capacity. Set for `member_joined`, `member_updated`. 0 for other events.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_recipe_event_capacity(event: Option<&pinfold_recipe_event_t>) -> u32 {
-    let event = event.filter(|it| [40, 41].contains(&it.kind));
-    event.map_or(0, |it| it.attempt)
+    let event = event.filter(|event| [40, 41].contains(&event.kind));
+    event.map_or(0, |event| event.attempt)
 }
 
 /// The data of the leader, member, znode or progress report. Set for `leader_changed`,
@@ -38,18 +38,18 @@ pub extern "C" fn pinfold_recipe_event_data(
     event: Option<&pinfold_recipe_event_t>,
     length: Option<&mut MaybeUninit<usize>>,
 ) -> *const u8 {
-    let event = event.filter(|it| [3, 18, 40, 41, 50, 51].contains(&it.kind));
+    let event = event.filter(|event| [3, 18, 40, 41, 50, 51].contains(&event.kind));
     if let Some(length) = length {
-        length.write(event.map_or(0, |it| it.payload_length));
+        length.write(event.map_or(0, |event| event.payload_length));
     }
-    event.map_or(c"".as_ptr().cast(), |it| it.payload)
+    event.map_or(c"".as_ptr().cast(), |event| event.payload)
 }
 
 /// The zxid that last set the data. Set for `node_added`, `node_changed`. 0 for other events.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_recipe_event_mzxid(event: Option<&pinfold_recipe_event_t>) -> i64 {
-    let event = event.filter(|it| [50, 51].contains(&it.kind));
-    event.map_or(0, |it| it.token)
+    let event = event.filter(|event| [50, 51].contains(&event.kind));
+    event.map_or(0, |event| event.token)
 }
 
 /// The ID of the session that owns the other znode, or 0 if that znode is persistent. Set for
@@ -58,8 +58,8 @@ pub extern "C" fn pinfold_recipe_event_mzxid(event: Option<&pinfold_recipe_event
 pub extern "C" fn pinfold_recipe_event_ephemeral_owner(
     event: Option<&pinfold_recipe_event_t>,
 ) -> i64 {
-    let event = event.filter(|it| [55].contains(&it.kind));
-    event.map_or(0, |it| it.token)
+    let event = event.filter(|event| [55].contains(&event.kind));
+    event.map_or(0, |event| event.token)
 }
 
 /// The name of the task's handler, if it has one. Set for `assigned`. An empty string for other
@@ -68,8 +68,8 @@ pub extern "C" fn pinfold_recipe_event_ephemeral_owner(
 pub extern "C" fn pinfold_recipe_event_name(
     event: Option<&pinfold_recipe_event_t>,
 ) -> *const c_char {
-    let event = event.filter(|it| [20].contains(&it.kind));
-    event.map_or(c"".as_ptr(), |it| it.item)
+    let event = event.filter(|event| [20].contains(&event.kind));
+    event.map_or(c"".as_ptr(), |event| event.item)
 }
 
 /// The result, in a watch on results. Set for `task_completed`. The data is not NUL-terminated.
@@ -79,18 +79,18 @@ pub extern "C" fn pinfold_recipe_event_result(
     event: Option<&pinfold_recipe_event_t>,
     length: Option<&mut MaybeUninit<usize>>,
 ) -> *const u8 {
-    let event = event.filter(|it| [16].contains(&it.kind));
+    let event = event.filter(|event| [16].contains(&event.kind));
     if let Some(length) = length {
-        length.write(event.map_or(0, |it| it.payload_length));
+        length.write(event.map_or(0, |event| event.payload_length));
     }
-    event.map_or(c"".as_ptr().cast(), |it| it.payload)
+    event.map_or(c"".as_ptr().cast(), |event| event.payload)
 }
 
 /// The code of the error that ended a watch. Set for `session_lost`. 0 for other events.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_recipe_event_error_code(event: Option<&pinfold_recipe_event_t>) -> i64 {
-    let event = event.filter(|it| [22].contains(&it.kind));
-    event.map_or(0, |it| it.token)
+    let event = event.filter(|event| [22].contains(&event.kind));
+    event.map_or(0, |event| event.token)
 }
 
 /// The name of the error that ended a watch. Set for `session_lost`. An empty string for other
@@ -99,6 +99,6 @@ pub extern "C" fn pinfold_recipe_event_error_code(event: Option<&pinfold_recipe_
 pub extern "C" fn pinfold_recipe_event_error_name(
     event: Option<&pinfold_recipe_event_t>,
 ) -> *const c_char {
-    let event = event.filter(|it| [22].contains(&it.kind));
-    event.map_or(c"".as_ptr(), |it| it.item)
+    let event = event.filter(|event| [22].contains(&event.kind));
+    event.map_or(c"".as_ptr(), |event| event.item)
 }

@@ -143,7 +143,8 @@ impl Default for pinfold_client_options_t {
 impl pinfold_client_options_t {
     /// Copies the options, which must have come from C in the current call.
     pub(crate) fn to_glue(self) -> Result<Options, Failure> {
-        let (given, mut options) = (self, Options::default());
+        let given = self;
+        let mut options = Options::default();
         options.set("hosts", text(given.hosts).required("options.hosts")?)?;
         options.set("session_timeout_ms", given.session_timeout_ms)?;
         options.set("connect_timeout_ms", given.connect_timeout_ms)?;

@@ -49,7 +49,7 @@ pub extern "C" fn pinfold_client_create(
             path: path.required("path")?,
             data: data
                 .nullable(data_length, "data", SizeLimit::request(max_bytes))
-                .map_err(|it| path.locate(it))?,
+                .map_err(|error| path.locate(error))?,
             mode: enumeration::create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms: 0,
@@ -81,7 +81,7 @@ pub extern "C" fn pinfold_client_create_async(
             path: path.required("path")?,
             data: data
                 .nullable(data_length, "data", SizeLimit::request(max_bytes))
-                .map_err(|it| path.locate(it))?,
+                .map_err(|error| path.locate(error))?,
             mode: enumeration::create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms: 0,
@@ -127,7 +127,7 @@ pub extern "C" fn pinfold_client_create_ttl(
             path: path.required("path")?,
             data: data
                 .nullable(data_length, "data", SizeLimit::request(max_bytes))
-                .map_err(|it| path.locate(it))?,
+                .map_err(|error| path.locate(error))?,
             mode: enumeration::create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms,
@@ -160,7 +160,7 @@ pub extern "C" fn pinfold_client_create_ttl_async(
             path: path.required("path")?,
             data: data
                 .nullable(data_length, "data", SizeLimit::request(max_bytes))
-                .map_err(|it| path.locate(it))?,
+                .map_err(|error| path.locate(error))?,
             mode: enumeration::create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms,
@@ -329,7 +329,7 @@ pub extern "C" fn pinfold_client_set(
             path: path.required("path")?,
             data: data
                 .nullable(data_length, "data", SizeLimit::request(max_bytes))
-                .map_err(|it| path.locate(it))?,
+                .map_err(|error| path.locate(error))?,
             version,
         })
     })
@@ -356,7 +356,7 @@ pub extern "C" fn pinfold_client_set_async(
             path: path.required("path")?,
             data: data
                 .nullable(data_length, "data", SizeLimit::request(max_bytes))
-                .map_err(|it| path.locate(it))?,
+                .map_err(|error| path.locate(error))?,
             version,
         })
     })
