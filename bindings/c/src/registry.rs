@@ -8,13 +8,14 @@
 //! another thread may have held that table's lock during the fork.
 
 use crate::failure::{FORKED, Failure, INVALID_HANDLE};
+use once_cell::race::OnceBox;
 use pinfold_glue::Owner;
 use pinfold_system::internal::ignore_poison;
 use rustc_hash::FxHashMap;
 use std::any::Any;
 use std::ptr::without_provenance_mut;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, RwLock};
 
 /// An object of any [`HandleType`] type.
 type Object = Arc<dyn Any + Send + Sync>;
@@ -40,11 +41,12 @@ struct Table {
     first_handle: usize,
     objects: RwLock<FxHashMap<usize, Object>>,
     /// The table that replaces this one in a forked child process.
-    next: OnceLock<Box<Table>>,
+    next: OnceBox<Table>,
 }
 
 static NEXT_HANDLE: AtomicUsize = AtomicUsize::new(1);
-static ROOT_TABLE: OnceLock<Table> = OnceLock::new();
+/// With a `OnceLock`, a child that is forked during the initialization would wait for ever.
+static ROOT_TABLE: OnceBox<Table> = OnceBox::new();
 
 impl Table {
     fn new() -> Table {
@@ -52,13 +54,13 @@ impl Table {
             process: Owner::this_process(),
             first_handle: NEXT_HANDLE.load(Ordering::Relaxed),
             objects: RwLock::default(),
-            next: OnceLock::new(),
+            next: OnceBox::new(),
         }
     }
 
     /// Returns the table of the current process, creating it if necessary.
     fn current() -> &'static Table {
-        let mut table = ROOT_TABLE.get_or_init(Table::new);
+        let mut table = ROOT_TABLE.get_or_init(|| Box::new(Table::new()));
         while !table.process.is_here() {
             table = table.next.get_or_init(|| Box::new(Table::new()));
         }
