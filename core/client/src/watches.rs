@@ -467,7 +467,7 @@ mod tests {
     }
 
     fn channel(watches: &mut Watches, kind: WatchKind, path: &str, id: u64) -> Receiver {
-        let (sender, receiver) = event_channel(false, false);
+        let (sender, receiver) = event_channel(None, false);
         let path = watches.begin_add(kind, path, WatchKey::Channel(id));
         watches.add(kind, path, Target::Channel(id, sender));
         receiver

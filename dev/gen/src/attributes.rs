@@ -15,7 +15,8 @@ pub(crate) fn outputs() -> Outputs {
     let mut text = HEAD.to_owned();
     for path in workspace::files().expect("cannot list the repository's files") {
         // The generators' templates contain the notice too, but are written by hand.
-        if path.starts_with("dev/gen") || path.ends_with(".gitattributes") {
+        let is_template = path.starts_with("dev/gen") || path.starts_with("bindings/cpp");
+        if is_template || path.ends_with(".gitattributes") {
             continue;
         }
         let content = fs_err::read_to_string(workspace::root().join(&path)).unwrap_or_default();
