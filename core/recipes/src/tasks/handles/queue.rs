@@ -11,10 +11,13 @@ pub(crate) mod rows;
 mod run_now;
 mod workflow;
 
+use std::mem::take;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::poll_immediate;
 use pinfold_client::{Client, Error};
 use pinfold_system::internal::lock;
 use tokio::time::{Instant, sleep};
@@ -262,6 +265,9 @@ impl TaskQueue {
         submission: Submission<'_>,
     ) -> Result<Vec<SubmittedTask>, Error> {
         let tasks = submission.run().await?;
+        if let Some(first) = tasks.iter().find(|task| !task.existed) {
+            self.inner().waiters.on_created(&first.id);
+        }
         if let Some(task) = tasks.last() {
             self.warn_if_unserved(&task.id);
         }
@@ -321,11 +327,19 @@ impl TaskQueue {
         let mut client = client.clone();
         let mut backoff = Backoff::new();
         let mut expected = RecordKind::Done;
+        let mut is_new = waiters.is_new(task);
         loop {
-            let waited = match read_result(&client, layout, task, expected).await {
-                Ok(Some(finished)) => return Ok(finished),
-                Ok(None) => waiters.wait_until_finished(&client, layout, task).await,
-                Err(error) => Err(error),
+            let waited = {
+                let mut wait = pin!(waiters.wait_until_finished(&client, layout, task));
+                // The first poll sets the watches, which then share a round trip with the read.
+                // They would be wasted on a task that has finished.
+                let early = if take(&mut is_new) { poll_immediate(&mut wait).await } else { None };
+                match (read_result(&client, layout, task, expected).await, early) {
+                    (Ok(Some(finished)), _) => return Ok(finished),
+                    (Ok(None), Some(waited)) => waited,
+                    (Ok(None), None) => wait.await,
+                    (Err(error), _) => Err(error),
+                }
             };
             match waited {
                 Ok((kind, Some(record))) => return Ok(parse_result(task.clone(), kind, &record)),

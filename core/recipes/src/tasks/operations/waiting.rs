@@ -5,13 +5,15 @@
 //! follows a task that takes long from znode to znode.
 
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error, EventKind};
+use pinfold_system::internal::lock;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::payload::encode;
 use crate::base::session::{wait_for_connection, wait_for_watch};
@@ -25,6 +27,8 @@ const SEARCH_DELAY: Duration = Duration::from_secs(1);
 
 /// The number of cancelled tasks that a handle remembers.
 const MAX_CANCELLED: usize = 1_024;
+/// How long a task counts as new after its submission, at most.
+const NEW_TASK_AGE: Duration = Duration::from_millis(40);
 
 /// The state that the waiters of one queue handle share.
 #[derive(Debug)]
@@ -33,15 +37,35 @@ pub(crate) struct Waiters {
     searches: Semaphore,
     /// The tasks that the handle has cancelled, whose waiters search at once.
     cancelled: watch::Sender<BTreeSet<TaskId>>,
+    /// A task that the handle has just created, and when. All later tasks are new too.
+    first_new: Mutex<Option<(TaskId, Instant)>>,
 }
 
 impl Default for Waiters {
     fn default() -> Waiters {
-        Waiters { searches: Semaphore::new(1), cancelled: watch::Sender::default() }
+        Waiters {
+            searches: Semaphore::new(1),
+            cancelled: watch::Sender::default(),
+            first_new: Mutex::default(),
+        }
     }
 }
 
 impl Waiters {
+    /// Notes that the handle has created `task`.
+    pub(crate) fn on_created(&self, task: &TaskId) {
+        let mut first_new = lock(&self.first_new);
+        if first_new.as_ref().is_none_or(|(_, at)| at.elapsed() > NEW_TASK_AGE / 2) {
+            *first_new = Some((task.clone(), Instant::now()));
+        }
+    }
+
+    /// Returns `true` if `task` was created so recently that it has probably not finished.
+    pub(crate) fn is_new(&self, task: &TaskId) -> bool {
+        let first_new = lock(&self.first_new);
+        first_new.as_ref().is_some_and(|(first, at)| task >= first && at.elapsed() < NEW_TASK_AGE)
+    }
+
     /// Notes that the handle has marked the assignment of `task`.
     pub(crate) fn on_marked(&self, task: &TaskId) {
         self.cancelled.send_modify(|tasks| {
