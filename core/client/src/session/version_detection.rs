@@ -108,7 +108,8 @@ fn may_add_watches(known: Option<ServerVersion>) -> bool {
     known.is_none_or(|known| known.supports(OpCode::AddWatch))
 }
 
-/// Detects the server's version. `out` has the output of [`put_requests`], unless that has been sent.
+/// Detects the server's version. `out` has the output of [`put_requests`], unless that has been
+/// sent.
 pub(super) async fn detect(
     stream: &mut Stream,
     input: &mut BytesMut,

@@ -75,8 +75,8 @@ impl<T> Output<T> {
                 Ok((pointer, job.id().clone()))
             } else {
                 Err(format!(
-                    "job {} in {} belongs to another App's queue; a job can only depend on jobs in {} \
-                 on the same servers",
+                    "job {} in {} belongs to another App's queue; a job can only depend on jobs \
+                     in {} on the same servers",
                     job.id(),
                     job.app.root(),
                     app.root()

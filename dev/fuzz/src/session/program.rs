@@ -233,7 +233,7 @@ impl Request {
             }
             Request::Watches { check, node, kind } => {
                 let (path, kind) = (node.path(), (*kind).into());
-                if check {
+                if *check {
                     (OpCode::CheckWatches, to_vec(&CheckWatchesRequest { path, kind }))
                 } else {
                     (OpCode::RemoveWatches, to_vec(&RemoveWatchesRequest { path, kind }))

@@ -109,7 +109,7 @@ impl Backlog {
                 .is_some_and(|first| first < task)
     }
 
-    /// Removes the next task for an ordinary read. ListedTasks and other tasks take turns.
+    /// Removes the next task for an ordinary read. Listed and other tasks take turns.
     pub(super) fn pop_unread(&mut self) -> Option<CompactId> {
         let mut nothing = PackedMap::default();
         let listed = self.listed.as_mut().filter(|listed| listed.lacks_pages);

@@ -176,8 +176,8 @@ impl KnownState {
     }
 }
 
-/// Reads a checkpoint, after creating the queue's znodes if the queue is new. Returns once tasks may
-/// be sent with the checkpoint's numbering.
+/// Reads a checkpoint, after creating the queue's znodes if the queue is new. Returns once tasks
+/// may be sent with the checkpoint's numbering.
 pub(super) async fn open_queue(client: &Client, layout: &Layout) -> Result<Checkpoint, Error> {
     let mut checkpoint = Checkpoint::read(client, layout).await?;
     if checkpoint.is_queue_missing {

@@ -94,8 +94,14 @@ pub(super) async fn advance(client: &Client, counters: &[(String, u32)]) -> Resu
         }
     }
     let _progress = Progress::timing("advancing sequence counters");
-    advance_sequences(client, counters).await.map_err(|error| if error.is(ErrorCode::NoAuth) { Failure::System(format!(
-            "cannot copy a sequence counter without permission to create and delete the znode's \
-             children; see --auth: {error}"
-        )) } else { error.into() })
+    advance_sequences(client, counters).await.map_err(|error| {
+        if error.is(ErrorCode::NoAuth) {
+            Failure::System(format!(
+                "cannot copy a sequence counter without permission to create and delete the \
+                 znode's children; see --auth: {error}"
+            ))
+        } else {
+            error.into()
+        }
+    })
 }
