@@ -523,7 +523,7 @@ pub(crate) async fn decode_task(
         Err(reason) => reason,
     };
     let delete = MultiOp::Delete { path: layout.task(task), version: stat.version };
-    let creator = layout.creator(client).await?;
+    let creator = Box::pin(layout.creator(client)).await?;
     let dead = unreadable_letter_op(&creator, client, layout, task, &data, reason);
     let ops = check.cloned().into_iter().chain([delete, dead]).collect();
     Box::pin(commit_settlement(client, layout, task, ops)).await.map(|_| None)

@@ -46,7 +46,9 @@ impl HostHandle {
             self.free_slot(held);
             return Err(self.not_held_error(held.task()));
         };
-        let search = retry_on_disconnect(&client, || find_untried_worker(&client, &task)).await;
+        // The box keeps this rare search out of the future that finishes every task.
+        let search = || find_untried_worker(&client, &task);
+        let search = Box::pin(retry_on_disconnect(&client, search)).await;
         // A fallback contains the results of the task's inputs, so it may be too large to store.
         let room = max_payload(&client).saturating_sub(task.head.options.links.stored_len());
         let fallback = fallback.filter(|payload| !task.has_placeholders() || payload.len() <= room);
