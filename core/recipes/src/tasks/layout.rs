@@ -296,7 +296,11 @@ impl Layout {
                 creator.create_missing_path(client, self.root()).await?;
                 Vec::new()
             }
-            Err(error) if error.is(NoAuth) => Vec::new(),
+            Err(error) if error.is(NoAuth) => {
+                // This fails if the server hides the root, whose ACL the parents could not inherit.
+                creator.create_path(client, self.root()).await?;
+                Vec::new()
+            }
             Err(error) => return Err(error),
         };
 

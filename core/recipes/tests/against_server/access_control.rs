@@ -353,3 +353,19 @@ async fn unusable_default_acl_is_explained() {
     client.add_auth("digest", "shop:secret").await.unwrap();
     ensure_path(&client, "/a").await.unwrap();
 }
+
+#[tokio::test]
+async fn submitter_that_cannot_read_the_root_creates_no_queue() {
+    let server = Server::start().unwrap();
+    let acl = [
+        entry_for(&server, "admin").await,
+        Acl { perms: Perms::CREATE | Perms::WRITE, ..entry_for(&server, "web").await },
+    ];
+    let admin = connect(&server, "admin", Acl::open_unsafe()).await;
+    admin.create("/shop", "", CreateMode::Persistent, &acl).await.unwrap();
+
+    let web = connect(&server, "web", Acl::open_unsafe()).await;
+    let error = pinfold_recipes::submit(&web, "/shop", "").await.unwrap_err();
+    assert!(error.is(NoAuth), "{error}");
+    assert!(children(&admin, "/shop").await.is_empty());
+}
