@@ -77,6 +77,6 @@ async fn data_of_sequential_nodes_is_sent_only_for_the_start_of_a_burst() {
 
     assert_eq!(next(&mut watch), Some((EventKind::Created, false)));
     let have_data: Vec<bool> = (0..200).map(|_| next(&mut watch).unwrap().1).collect();
-    assert_eq!(have_data[..16], [true; 16]);
+    assert_eq!(have_data[..8], [true; 8]);
     assert!(have_data.iter().filter(|has_data| **has_data).count() < 100);
 }

@@ -32,9 +32,9 @@ pub(super) const MAX_INLINE_BYTES: usize = 64 << 10;
 const SPARE_BYTES: usize = 1 << 20;
 
 /// The rate at which events carry the data of sequential znodes, in bytes per second.
-const PACED_DATA_RATE: u32 = 64 << 10;
+const PACED_DATA_RATE: u32 = 16 << 10;
 /// How far that data may run ahead of its rate.
-const PACED_DATA_BURST: Duration = Duration::from_secs(1);
+const PACED_DATA_BURST: Duration = Duration::from_secs(2);
 
 /// The write half of a socket.
 pub(crate) trait Writer: AsyncWrite + fmt::Debug + Send + Unpin {}
