@@ -212,27 +212,24 @@ test("frames that overfill the socket arrive whole and in order", async (t) => {
   assert.deepEqual(started, [...counts.keys()]);
 });
 
-for (const attempt of [1, 2]) {
-  test(`a time limit samples the stacks of frequent timers in attempt ${attempt}`, async (t) => {
-    const { socket, next, start } = startChild(t, "timers.cjs");
-    await next();
-    // The second run waits for a timer like those that have used up the task's allowance.
-    for (const [run, args] of [
-      [2_000, 600_000],
-      [0, 30_000],
-    ].entries()) {
-      start(run, "queries", {
-        payload: JSON.stringify({ args }),
-        attempt,
-        time_limit_ms: 3_600_000,
-      });
-      const captures = Number((await next()).progress);
-      assert.ok(captures < 200, `${captures} stacks were captured`);
-      socket.write(`{"type":"cancel","run":${run},"reason":"too slow","timed_out":true}\n`);
-      assert.match((await next()).trace, /^The handler's last .* at callBank/s);
-    }
-  });
-}
+test("a time limit samples the stacks of frequent timers", async (t) => {
+  const { socket, next, start } = startChild(t, "timers.cjs");
+  await next();
+  // The second run waits for a timer like those that have used up the task's allowance.
+  for (const [run, args] of [
+    [2_000, 600_000],
+    [0, 30_000],
+  ].entries()) {
+    start(run, "queries", {
+      payload: JSON.stringify({ args }),
+      time_limit_ms: 3_600_000,
+    });
+    const captures = Number((await next()).progress);
+    assert.ok(captures < 200, `${captures} stacks were captured`);
+    socket.write(`{"type":"cancel","run":${run},"reason":"too slow","timed_out":true}\n`);
+    assert.match((await next()).trace, /^The handler's last .* at callBank/s);
+  }
+});
 
 test("output to a full pipe is not lost when the child exits", async () => {
   const stdio = ["ignore", "pipe", "inherit", "pipe"];

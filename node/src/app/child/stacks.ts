@@ -126,10 +126,11 @@ export class Stacks {
 
   #mayCapture(limited: Limited, type: string, resource: object): boolean {
     const { attempt, name } = limited.start;
+    // Retries are rare, and the last attempt provides the stack of a failed job.
+    if (attempt > 1) return true;
     const now = performance.now();
     const duration = type === "Timeout" ? (Object(resource)._idleTimeout ?? 0) : 0;
-    // Retries are rare, and the last attempt provides the stack of a failed job.
-    if (duration < LONG_TIMER_MS) return attempt > 1 || this.#useShare(name, type, now);
+    if (duration < LONG_TIMER_MS) return this.#useShare(name, type, now);
     const kind = Math.floor(Math.log2(duration));
     limited.longTimers ??= new Map();
     const capturedAt = limited.longTimers.get(kind) ?? -Infinity;
