@@ -3,26 +3,44 @@
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NodeExists};
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::base::payload::encode;
+use crate::base::payload::{decode, encode};
 use crate::base::retry::{create_once, retry_on_disconnect};
 use crate::base::session::{
     ErrorClass, classify, has_ended, invalid_argument, is_own_session, unique_id,
 };
 use crate::base::znode::{delete_if_czxid, none_if_missing};
 
-/// A record header with a tag that uniquely identifies one registration attempt.
+/// The field of a record header that uniquely identifies one registration attempt.
 ///
 /// If the reply to our create request is lost, we use the tag to recognize our own znode. The tag
 /// also distinguishes that znode from those of other attempts in the same session.
+#[derive(PartialEq, Serialize, Deserialize)]
+struct Tag {
+    by: String,
+}
+
+impl Tag {
+    fn of(record: &Bytes) -> Option<Tag> {
+        decode(record).ok().map(|(tag, _)| tag)
+    }
+}
+
 #[derive(Serialize)]
 struct TaggedHead<'a, H> {
     #[serde(flatten)]
     head: &'a H,
-    by: String,
+    #[serde(flatten)]
+    tag: Option<Tag>,
+}
+
+/// Returns the record with which another client replaces a registration's `record`. It keeps the
+/// tag, because the owner may not yet know that its create has succeeded.
+pub(crate) fn replacement(record: &Bytes, head: &impl Serialize) -> Bytes {
+    encode(&TaggedHead { head, tag: Tag::of(record) }, b"")
 }
 
 /// A registered name. Dropping it releases the name in the background.
@@ -53,7 +71,8 @@ impl Registration {
         head: &impl Serialize,
         body: &[u8],
     ) -> Result<Registration, Error> {
-        let data = encode(&TaggedHead { head, by: unique_id(client) }, body);
+        let tag = Some(Tag { by: unique_id(client) });
+        let data = encode(&TaggedHead { head, tag }, body);
         let (reply, reply_rx) = oneshot::channel();
         let client = client.clone();
         let path = path.to_owned();
@@ -156,7 +175,7 @@ async fn create_znode(client: Client, path: String, data: Bytes, mut reply: Repl
     let find = || async {
         let found = none_if_missing(client.get(&path).await)?;
         let is_own = |(found, stat): &(Bytes, Stat)| {
-            *found == data && is_own_session(&client, stat.ephemeral_owner)
+            Tag::of(found) == Tag::of(&data) && is_own_session(&client, stat.ephemeral_owner)
         };
         Ok(found.filter(is_own).map(|(_, stat)| stat.czxid))
     };

@@ -19,6 +19,7 @@ use tokio::sync::Semaphore;
 use crate::base::bulk::{self, PendingWrite, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
+use crate::base::registration::replacement;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::{Creator, Layout};
@@ -340,7 +341,7 @@ impl<'a> Requests<'a> {
                         Some(head) if head.records_starts && head.capacity > 0 => head,
                         head => return Ok(head),
                     };
-                    let data = encode(&WorkerHead { capacity: 0, ..head }, b"");
+                    let data = replacement(&data, &WorkerHead { capacity: 0, ..head });
                     let set = MultiOp::set(path.clone(), data, stat.version);
                     match client.multi(vec![check.clone(), set]).await {
                         Err(error) if !is_conflict_at(&error, 1) => return Err(error),

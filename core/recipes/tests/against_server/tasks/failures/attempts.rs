@@ -1,5 +1,7 @@
 //! Tests of offers, start records and slots, and of workers that vanish, hang or fail.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
@@ -10,7 +12,8 @@ use pinfold_recipes::{
 };
 
 use crate::fixture::{
-    Fixture, MULTI, children, connect, next_assignment, start_master, start_worker,
+    Fixture, MULTI, children, connect, connect_with_long_session, next_assignment, start_master,
+    start_worker,
 };
 
 fn attempts(max_attempts: u32) -> SubmitOptions {
@@ -129,6 +132,31 @@ async fn offers_that_are_never_started_go_to_another_worker() {
     assert_eq!(hung.begin(&ignored).await.expect_err("withdrawn").name(), "CLAIM_LOST");
     submit(&queue, 2, 1).await;
     tokio::join!(next_offer(&hung), next_assignment(&deaf));
+}
+
+/// The master rewrites the registration before the worker knows that it has created it.
+#[tokio::test]
+async fn suspended_worker_recognizes_a_registration_whose_reply_was_lost() {
+    let fixture = Fixture::start();
+    let root = fixture.root("app");
+    let client = fixture.client().await;
+    let queue = TaskQueue::new(client.clone(), &root);
+    let _master = start_master(&client, &root, "m").await;
+    let proxy = fixture.proxy();
+    let session = connect_with_long_session(proxy.address()).await;
+    // The delay keeps the reply in the proxy while the registration is already visible.
+    proxy.set_delay(Duration::from_millis(50));
+    let lose_reply = async {
+        let path = format!("{root}/workers/w");
+        while client.exists(&path).await.expect("look for the registration").is_none() {}
+        proxy.close();
+        submit(&queue, 1, 1).await;
+        wait_for_capacity(&client, &root, "w", 0).await;
+        proxy.set_delay(Duration::ZERO);
+        proxy.open();
+    };
+    let (worker, ()) = tokio::join!(start_worker(&session, &root, "w", 1), lose_reply);
+    assert_eq!(next_assignment(&worker).await.attempt, 1);
 }
 
 #[tokio::test]
