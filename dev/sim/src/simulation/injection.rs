@@ -206,6 +206,19 @@ impl Simulation {
         if !self.all_have_data() || servers.iter().filter(is_new).count() * 2 > servers.len() {
             return;
         }
+        // The change can only take effect if the new member list includes a majority of the current
+        // voters.
+        let includes_majority = |voters: &[u64]| {
+            voters.iter().filter(|id| servers.contains(id)).count() * 2 > voters.len()
+        };
+        let takes_effect = includes_majority(&self.configured);
+        // This edit may overwrite the previous one before that takes effect. Skip it if the final
+        // membership would depend on that race, since either outcome would be correct.
+        let members = self.recorder.with(|checks| checks.model.state().configuration().members);
+        let members: Vec<u64> = members.into_keys().collect();
+        if !members.is_empty() && includes_majority(&members) != takes_effect {
+            return;
+        }
         for (position, id) in (1..).zip(&servers) {
             self.server(*id).set_members(&servers);
             self.schedule_after(position * interval_ms, FollowUp::Restart(*id));
@@ -217,10 +230,7 @@ impl Simulation {
         let joined = servers.iter().copied().filter(|id| *id > initial_servers).collect();
         let last = servers.len() as u64 * interval_ms;
         self.schedule_after(last + SETTLED_MS, FollowUp::CutOff(joined));
-        // The change can only take effect if the new member list includes a majority of the current
-        // voters.
-        let staying = self.configured.iter().filter(|id| servers.contains(id));
-        if staying.count() * 2 > self.configured.len() {
+        if takes_effect {
             self.configured = servers;
         }
     }
