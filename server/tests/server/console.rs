@@ -99,7 +99,12 @@ async fn queue_is_hidden_from_callers_that_its_acl_excludes() {
     let secret = submit(&ann, "/shared", "classified").await;
 
     let paths = |list: &Value| -> Value {
-        list["queues"].as_array().unwrap().iter().map(|it| it["summary"]["path"].clone()).collect()
+        list["queues"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|queue| queue["summary"]["path"].clone())
+            .collect()
     };
     assert_eq!(
         paths(&read(&server, ANN, "queues")),
@@ -204,8 +209,8 @@ async fn super_user_can_act_if_clients_need_sasl() {
         ("sessionRequireClientSASLAuth", "true"),
     ]);
     let parents = ["", "/master", "/workers", "/tasks", "/assign"];
-    let creates =
-        parents.map(|it| json!({ "op": "create", "path": format!("/jobs{it}"), "data": "" }));
+    let creates = parents
+        .map(|suffix| json!({ "op": "create", "path": format!("/jobs{suffix}"), "data": "" }));
     assert_eq!(call(&server, SUPER, "write", Some(json!(creates))).0, 200);
     act(&server, json!({ "path": "/jobs", "action": "pause" }));
     assert_eq!(read(&server, SUPER, "queue?path=/jobs")["summary"]["is_paused"], true);

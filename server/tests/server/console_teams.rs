@@ -175,8 +175,9 @@ fn reads_of(queue: &str) -> impl Iterator<Item = String> {
 /// Returns the names of the routes that the server lists for `method`.
 fn served_routes(server: &Server, method: &str) -> BTreeSet<String> {
     let listed = read(server, "", "");
-    let routes = listed["routes"].as_array().unwrap().iter().filter(|it| it["method"] == method);
-    routes.map(|it| it["path"].as_str().unwrap().replace("/console/api/", "")).collect()
+    let routes =
+        listed["routes"].as_array().unwrap().iter().filter(|route| route["method"] == method);
+    routes.map(|route| route["path"].as_str().unwrap().replace("/console/api/", "")).collect()
 }
 
 /// Returns the stat of every znode, which any change of the tree alters.
@@ -216,7 +217,7 @@ fn every_route_has_a_sample_request() {
     let server = serve(&[]);
     let name = |route: &&str| route.split('?').next().unwrap().to_owned();
     assert_eq!(served_routes(&server, "GET"), READS.iter().chain(SERVER_READS).map(name).collect());
-    assert_eq!(served_routes(&server, "POST"), WRITES.iter().map(|it| name(&it.0)).collect());
+    assert_eq!(served_routes(&server, "POST"), WRITES.iter().map(|write| name(&write.0)).collect());
     let all = read(&server, "", "")["routes"].as_array().unwrap().len();
     assert_eq!(all, served_routes(&server, "GET").len() + served_routes(&server, "POST").len());
 }
@@ -228,7 +229,7 @@ fn every_queue_action_has_a_sample_request() {
     let served: BTreeSet<&str> = error.split('`').skip(3).step_by(2).collect();
     let samples = ACTIONS.iter().map(|body| serde_json::from_str(body).unwrap());
     let samples: Vec<Value> = samples.collect();
-    assert_eq!(served, samples.iter().map(|it| it["action"].as_str().unwrap()).collect());
+    assert_eq!(served, samples.iter().map(|sample| sample["action"].as_str().unwrap()).collect());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -236,7 +237,9 @@ async fn only_known_identities_log_in_and_only_if_the_operator_allows_it() {
     let (closed, _operator) = serve_teams(&[]).await;
     let (open, operator) = serve_teams(&[TEAM_LOGIN]).await;
     let assert_refused = |server: &Server, user: &str, status: u16| {
-        for route in reads_of("/shop/jobs").chain(SERVER_READS.iter().map(|it| it.to_string())) {
+        for route in
+            reads_of("/shop/jobs").chain(SERVER_READS.iter().map(|route| route.to_string()))
+        {
             assert_eq!(get(server, user, &route).status, status, "{route} as {user:?}");
         }
         for (route, body) in writes() {
@@ -301,7 +304,7 @@ async fn nothing_that_a_team_sees_depends_on_another_team() {
         let routes = ["/shop/jobs", "/search/jobs"].into_iter().flat_map(reads_of);
         let probe = format!("znode?path=/search/jobs/tasks/{WAITING}");
         let mut replies: Vec<_> =
-            routes.chain([probe]).map(|it| (get(&server, VIEWER, &it), it)).collect();
+            routes.chain([probe]).map(|route| (get(&server, VIEWER, &route), route)).collect();
         // A team that may write must not learn from the errors of its writes either.
         for (route, body) in writes() {
             let body = body.replace("/shop", "/search");
@@ -336,7 +339,7 @@ async fn jobs_of_another_team_are_hidden_in_a_shared_queue() {
     let search = connect(&server, SEARCH, Acl::creator_all()).await;
     fill_queue(&search, "/search/jobs", "classified").await;
     let is_record = |path: &str| path.contains("/t-") || path.ends_with("/daily");
-    for path in stats(&operator).await.keys().filter(|it| it.starts_with("/search")) {
+    for path in stats(&operator).await.keys().filter(|path| path.starts_with("/search")) {
         if !is_record(path) {
             operator.set_acl(path, &Acl::open_unsafe(), -1).await.unwrap();
         }
@@ -345,7 +348,7 @@ async fn jobs_of_another_team_are_hidden_in_a_shared_queue() {
         let text = get(&server, VIEWER, &route).text();
         // `Y2xhc3NpZmll` and `ImNsYXNzaWZp` are parts of the word in Base64.
         let secrets = ["classified", "Y2xhc3NpZmll", "ImNsYXNzaWZp"];
-        assert!(!secrets.iter().any(|it| text.contains(it)), "{route}: {text}");
+        assert!(!secrets.iter().any(|secret| text.contains(secret)), "{route}: {text}");
     }
     // A count by task or a search must not confirm what a hidden job contains.
     for route in ["overview?", "jobs?search=classified&", "job-ids?search=classified&"] {

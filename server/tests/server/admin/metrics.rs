@@ -62,7 +62,7 @@ async fn wait_until(server: &Server, is_expected: impl Fn(&str) -> bool) -> Stri
 async fn wait_for(server: &Server, expected: &[(&str, u32)]) -> String {
     let has =
         |text: &str, (name, value): &(&str, u32)| of_queue(text, name) == Some((*value).into());
-    wait_until(server, |text| expected.iter().all(|it| has(text, it))).await
+    wait_until(server, |text| expected.iter().all(|line| has(text, line))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -160,8 +160,9 @@ async fn queue_names_are_bounded_escaped_and_only_shown_to_operators() {
     let odd = "/a\"} 1 \\".to_owned();
     let roots: Vec<_> = (0..10_000).map(|number| format!("/q{number}")).chain([odd]).collect();
     for roots in roots.chunks(500) {
-        let znodes =
-            |root| ["", "/master", "/workers", "/tasks", "/assign"].map(|it| format!("{root}{it}"));
+        let znodes = |root| {
+            ["", "/master", "/workers", "/tasks", "/assign"].map(|suffix| format!("{root}{suffix}"))
+        };
         let create = |path| MultiOp::create(path, "", CreateMode::Persistent, &Acl::open_unsafe());
         client.multi(roots.iter().flat_map(znodes).map(create).collect()).await.unwrap();
     }
@@ -212,7 +213,8 @@ async fn schedule_is_late_without_a_master_and_a_cancellation_is_no_failure() {
     let schedules = Schedules::new(client, "/q");
     schedules.add("often", &Schedule::every(1000, "")).await.unwrap();
     // A delay shows that a survey has run since the cancellation.
-    let text = wait_until(&server, |it| of_queue(it, "schedule_delay_seconds") > Some(0.0)).await;
+    let text =
+        wait_until(&server, |text| of_queue(text, "schedule_delay_seconds") > Some(0.0)).await;
     assert_eq!(of_queue(&text, FAILURE), Some(0.0));
 
     schedules.pause("often").await.unwrap();

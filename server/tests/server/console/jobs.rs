@@ -138,7 +138,8 @@ async fn bulk_action_skips_jobs_that_have_changed_since_their_selection() {
     let listed = read(&server, SUPER, "job-ids?path=/jobs&state=cancelled");
     let selection = json!({ "filter": { "state": "cancelled" }, "zxid": listed["zxid"] });
     let ids = &listed["ids"];
-    let on = |it| json!({ "path": "/jobs", "action": it, "tasks": ids, "selection": selection });
+    let on =
+        |action| json!({ "path": "/jobs", "action": action, "tasks": ids, "selection": selection });
     assert_eq!(act(&server, on("retry"))["skipped"], 0);
     queue.cancel(&jobs[0], "second").await.unwrap();
     for action in ["retry", "forget", "purge"] {
