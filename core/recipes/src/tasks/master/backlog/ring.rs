@@ -50,13 +50,14 @@ struct Pair {
 #[derive(Debug, Default)]
 pub(super) struct Ring {
     ids: FxHashMap<PairName, PairId>,
-    pairs: FxHashMap<PairId, Pair>,
+    /// Neighbors in the ring mostly have close IDs. A hash table would miss the cache for each.
+    pairs: PackedMap<PairId, Pair>,
     last_turn: u64,
 }
 
 impl Ring {
     pub(super) fn place(&self, pair: PairId) -> Place {
-        self.pairs[&pair].place
+        self.pairs.get(pair).expect("a pair exists while it has tasks").place
     }
 
     /// Counts a task that has become due, and returns the place of its pair.
@@ -66,19 +67,22 @@ impl Ring {
             loop {
                 self.last_turn += 1;
                 let id = PairId::new(self.last_turn as u32);
-                if let Some(id) = id.filter(|id| !self.pairs.contains_key(id)) {
+                if let Some(id) = id.filter(|id| !self.pairs.contains(*id)) {
                     return id;
                 }
             }
         });
-        let back = Place { priority: Reverse(metadata.priority), turn: self.last_turn, pair: id };
-        let pair = self.pairs.entry(id).or_insert(Pair { place: back, tasks: 0 });
-        pair.tasks += 1;
-        pair.place
+        if let Some(pair) = self.pairs.get_mut(id) {
+            pair.tasks += 1;
+            return pair.place;
+        }
+        let place = Place { priority: Reverse(metadata.priority), turn: self.last_turn, pair: id };
+        self.pairs.insert(id, Pair { place, tasks: 1 });
+        place
     }
 
     pub(super) fn move_to_back(&mut self, id: PairId) {
-        if let Some(pair) = self.pairs.get_mut(&id)
+        if let Some(pair) = self.pairs.get_mut(id)
             && pair.place.turn < self.last_turn
         {
             self.last_turn += 1;
@@ -88,15 +92,14 @@ impl Ring {
 
     /// Stops counting a task of the pair `id`.
     pub(super) fn leave(&mut self, id: PairId, metadata: &Metadata) {
-        let Some(pair) = self.pairs.get_mut(&id) else { return };
+        let Some(pair) = self.pairs.get_mut(id) else { return };
         pair.tasks -= 1;
         if pair.tasks > 0 {
             return;
         }
-        self.pairs.remove(&id);
+        self.pairs.remove(id);
         self.ids.remove(&PairName::of(metadata));
-        if self.pairs.capacity() > 16 * (self.pairs.len() + 1) {
-            self.pairs.shrink_to_fit();
+        if self.ids.capacity() > 16 * (self.ids.len() + 1) {
             self.ids.shrink_to_fit();
         }
     }
