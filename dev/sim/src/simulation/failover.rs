@@ -64,6 +64,7 @@ impl Simulation {
             max_write_gap: Duration::from_millis(max_gap_ms),
             keeps_connections: matches!(failover, Failover::LongPause),
             keeps_locks: true,
+            outlasts_lease: matches!(failover, Failover::LongPause),
         };
         let host = Host { network: self.network.clone(), id: OPERATOR };
         if matches!(failover, Failover::ReplaceDisk { .. }) {

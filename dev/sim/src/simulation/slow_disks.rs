@@ -39,6 +39,7 @@ impl Simulation {
             max_write_gap: Duration::from_millis(write_ms + outage_ms),
             keeps_connections: disks.keeps_leader(),
             keeps_locks: disks.keeps_leader() || disks.sync_ms <= MAX_FAILOVER_SYNC_MS,
+            outlasts_lease: false,
         };
         let host = Host { network: self.network.clone(), id: OPERATOR };
         self.operator.spawn(service::require(host, self.config.initial_servers(), requirement));

@@ -26,6 +26,9 @@ pub(crate) struct Requirement {
     pub(crate) max_write_gap: Duration,
     pub(crate) keeps_connections: bool,
     pub(crate) keeps_locks: bool,
+    /// Whether all disks pause for longer than a lease. A server that had not synced a committed
+    /// entry must then stop answering, because reads may be at most one lease old.
+    pub(crate) outlasts_lease: bool,
 }
 
 /// Runs a holder and a writer for each server, and reports a violation of `requirement`.
@@ -88,12 +91,23 @@ async fn hold(
     let client = connect(host, 1..=servers, seed).await;
     let lock = Lock::new(client.clone(), &format!("/idle-{seed}"));
     let hold = lock.acquire(Bytes::new()).await.map_err(|error| error.to_string())?;
+    // The highest byte of a session's ID names the server that opened it.
+    let server = client.session().map_or(0, |session| session.id.cast_unsigned() >> 56);
     loop {
         let is_connected = client.state() == SessionState::Connected;
+        if !is_connected && requirement.outlasts_lease && is_behind(host, server) {
+            return Ok(());
+        }
         verify!(is_connected || !requirement.keeps_connections, "an idle holder was disconnected")?;
         verify!(hold.is_held() || !requirement.keeps_locks, "an idle holder lost its lock")?;
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns `true` if another server has applied an entry that `server` has not.
+fn is_behind(host: &Host, server: u64) -> bool {
+    let recorder = host.network.recorder();
+    recorder.with(|checks| checks.consensus.applied_index(server) < checks.consensus.last_index())
 }
 
 async fn check_writes(written: &Notify, max_gap: Duration) -> Result<(), String> {
