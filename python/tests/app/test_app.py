@@ -33,6 +33,15 @@ def app(hosts: str) -> Iterator[pinfold.App]:
     app.close()
 
 
+@pytest.fixture(autouse=True)
+def wait_for_job_states(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lets `result` read a job's state after its timeout, however busy the machine is.
+
+    test_callers.py tests the limit on that read.
+    """
+    monkeypatch.setattr("pinfold._app.job._OVERTIME", 30)
+
+
 def add(x: int, y: int = 10) -> int:
     return x + y
 
