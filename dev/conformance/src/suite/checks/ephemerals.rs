@@ -88,9 +88,10 @@ fn containers(context: &Context) -> Outcome {
     }
     client.create(&at("/used/x"), "")?;
     client.create(&at("/full/x"), "")?;
-    client.delete(&at("/used/x"))?;
+    // The watches come first, because the container can be collected as soon as it is empty.
     client.exists(&at("/used"), true)?;
     client.children(context.root(), true)?;
+    client.delete(&at("/used/x"))?;
     wait_until("the emptied container is deleted", COLLECTION_TIMEOUT, || {
         Ok(client.exists(&at("/used"), false)? == Code(-101))
     })?;
@@ -107,10 +108,10 @@ fn collected_events(context: &Context) -> Outcome {
     watcher.add_watch(context.root(), 1)?;
     client.create_container(&path)?;
     client.create(&format!("{path}/x"), "")?;
-    client.delete(&format!("{path}/x"))?;
-    client.close()?;
     watcher.all_events()?;
     watcher.exists(&path, true)?;
+    client.delete(&format!("{path}/x"))?;
+    client.close()?;
     wait_until("the container is deleted", COLLECTION_TIMEOUT, || {
         Ok(watcher.exists(&path, false)? == Code(-101))
     })?;
