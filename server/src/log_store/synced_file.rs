@@ -9,8 +9,8 @@ use pinfold_storage::{DataDir, Error, Marked};
 use super::DiskLog;
 use crate::environment::{Environment, Fault};
 
-/// The time between two updates of the sync mark. Damage to records that were synced less than this
-/// long before a crash cannot be told from a torn write.
+/// The time between two updates of the sync mark. After a crash, recovery cannot distinguish a torn
+/// write from damage to the records that were synced since the last update.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns the sync mark that the previous run left in `dir`, if there is a readable one.

@@ -158,7 +158,7 @@ pub(crate) async fn counts(client: &Client, layout: &Layout) -> Result<QueueCoun
     Ok(counts)
 }
 
-/// What the most recent results reveal about a queue.
+/// Statistics from a sample of a queue's most recent results.
 pub(crate) struct ResultSample {
     pub(crate) waited: Latency,
     pub(crate) worked: Latency,

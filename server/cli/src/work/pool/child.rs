@@ -82,7 +82,7 @@ pub(super) enum Verdict {
     Doubtful(String),
 }
 
-/// What a [`Verdict`] on a child means for one of its tasks.
+/// The effect of a child's [`Verdict`] on one of its tasks.
 pub(super) struct Consequence {
     pub(super) ending: Ending,
     /// Whether the task must run alone from now on.

@@ -94,8 +94,8 @@ impl Submission<'_> {
             let sizes = receipt.iter().chain([&create]).map(|op| self.client.multi_op_size(op));
             bytes += sizes.sum::<usize>() + key_bytes(self.layout, head);
             bytes += self.row_receipts.size_of(creator, &self.client, index);
-            // The first task is sent whatever its size. One that does not fit waits for the next
-            // request, so nothing may be taken from `self` before this check.
+            // A request always includes its first task. A later task that exceeds the size limit
+            // stays queued for the next request, so do not remove its state before this check.
             if !creates.is_empty() && bytes > batch_limit(&self.client) {
                 break;
             }
