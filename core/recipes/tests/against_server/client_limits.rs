@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, Options, Perms};
 use pinfold_recipes::{
-    Group, Lock, Queue, SubmitOptions, TaskQueue, TreeCache, copy_tree, delete_tree, ensure_path,
-    max_payload,
+    Group, Lock, Queue, SubmitOptions, TaskQueue, TaskState, TreeCache, copy_tree, delete_tree,
+    ensure_path, max_payload,
 };
 use pinfold_server::embedded::Server;
 
@@ -57,6 +57,18 @@ async fn listings_exceed_the_in_flight_limit() {
     let copy = format!("{root}-copy");
     copy_tree(&client, &root, &copy).await.unwrap();
     delete_tree(&client, &copy).await.unwrap();
+}
+
+#[tokio::test]
+async fn status_fits_an_in_flight_limit_of_four() {
+    let fixture = Fixture::start();
+    let root = fixture.root("status");
+    let submitter = TaskQueue::new(fixture.client().await, &root);
+    let tasks = submitter.submit_many(vec![Bytes::new()]).await.unwrap();
+    let options = Options { in_flight_limit: 4, ..Options::new(&fixture.hosts) };
+    let queue = TaskQueue::new(Client::connect(options).await.unwrap(), &root);
+    let status = queue.status(&tasks[0]).await.unwrap().unwrap();
+    assert_eq!(status.state(), TaskState::Waiting);
 }
 
 #[tokio::test]

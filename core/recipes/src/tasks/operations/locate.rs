@@ -21,6 +21,9 @@ use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
 /// quickly. It sets a watch and does not pace its reads. The earlier passes usually find the task.
 const FIRST_EXACT_PASS: u32 = 2;
 
+/// The number of requests that the first pass of [`locate`] has in flight, including its `sync`.
+const FIRST_PASS_REQUESTS: usize = 5;
+
 /// The maximum number of workers whose assignments are read concurrently.
 const MAX_IN_FLIGHT: usize = 64;
 
@@ -107,6 +110,13 @@ pub(crate) async fn locate(
 ) -> Result<Option<Location>, Error> {
     // The server answers in order, so the reads follow the `sync`.
     let mut synced = Some(client.sync(layout.root()));
+    if client.options().in_flight_limit < FIRST_PASS_REQUESTS
+        && let Some(synced) = synced.take()
+    {
+        // The client would otherwise reject the same read in every attempt.
+        none_if_missing(synced.await)?;
+    }
+
     let mut workers = Vec::new();
     let mut pass = 0;
     loop {
