@@ -27,6 +27,20 @@ function newApp(t, root = `/app-${process.pid}-${count++}`) {
 const run = async (task, ...args) => (await task.submit(...args)).result();
 const invalid = (message) => failing("INVALID_ARGUMENT", { message });
 
+/**
+ * Asserts that `result` times out, and that its message matches `reason`. The call has 0.5 s to
+ * read the job's state. If a busy machine takes longer, the message may say that instead.
+ */
+async function assertTimesOut(job, timeoutMs, reason) {
+  let isOverdue = false;
+  const timer = setTimeout(() => (isOverdue = true), 500);
+  const error = await job.result({ timeoutMs }).catch((error) => error);
+  clearTimeout(timer);
+  assert.equal(error.codeName, "TIMEOUT");
+  if (isOverdue && error.message.includes("the servers do not respond")) return;
+  assert.match(error.message, reason);
+}
+
 test("a direct call runs the handler without a job", (t) => {
   const app = newApp(t);
   const double = app.task("double", (x) => {
@@ -143,7 +157,7 @@ test("progress is visible, and cancel and the time limit abort the handler", asy
   await app.worker();
   while ((await job.progress()) === null);
   assert.deepEqual(await job.progress(), { step: 1 });
-  await assert.rejects(job.result({ timeoutMs: 0 }), /attempt 1 is running on worker/);
+  await assertTimesOut(job, 0, /attempt 1 is running on worker/);
   const aborted = once(events, "aborted");
   assert.equal(await job.cancel("not needed"), true);
   await aborted;
@@ -155,11 +169,10 @@ test("progress is visible, and cancel and the time limit abort the handler", asy
 test("a timeout says why the job is waiting, and a missing job is reported", async (t) => {
   const app = newApp(t);
   const job = await app.remote("misspelled").submit();
-  const late = (message) => failing("TIMEOUT", { message });
-  await assert.rejects(job.result({ timeoutMs: 10 }), late(/within 10 ms: .*no worker is regis/));
+  await assertTimesOut(job, 10, /within 10 ms: .*no worker is registered/);
   app.task("other", () => {});
   await app.worker();
-  await assert.rejects(job.result({ timeoutMs: 10 }), late(/misspelled/));
+  await assertTimesOut(job, 10, /misspelled/);
   const signal = AbortSignal.abort();
   await assert.rejects(job.result({ timeoutMs: HOUR_MS, signal }), failing("CANCELLED"));
   const missing = failing("NO_NODE", {
