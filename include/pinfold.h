@@ -251,7 +251,7 @@ enum {
     /** The call's time limit elapsed. A request on the session stays in flight and may still be
      * applied. A recipe operation is cancelled. */
     PINFOLD_ERR_TIMEOUT = -1004,
-    /** This client has lost the lock, leadership, item or task, and another client may own it.
+    /** This client has lost the lock, leadership, item or job, and another client may own it.
      * The write was not applied, unless the error's outcome indicates otherwise. */
     PINFOLD_ERR_CLAIM_LOST = -1005,
     /** The handle is null, has been freed or has the wrong type. */
@@ -263,15 +263,15 @@ enum {
     PINFOLD_ERR_PANIC = -1008,
     /** The client could not reach any server within `connect_timeout_ms`. */
     PINFOLD_ERR_NOT_CONNECTED = -1009,
-    /** The task failed permanently and became a dead letter. The error carries the cause, and
-     * its message contains the reason. */
+    /** The job failed permanently. The error carries the cause, and its message contains the
+     * reason. */
     PINFOLD_ERR_TASK_FAILED = -1010,
     /** The call would wait for the callback or handler from which it was made. */
     PINFOLD_ERR_WOULD_DEADLOCK = -1011,
     /** The caller cancelled the operation. Anything that the operation had started to acquire is
      * released. */
     PINFOLD_ERR_CANCELLED = -1012,
-    /** The task was not submitted, because more than `max_waiting` tasks would be waiting. */
+    /** The job was not submitted, because more than `max_waiting` jobs would be waiting. */
     PINFOLD_ERR_QUEUE_FULL = -1013
 };
 

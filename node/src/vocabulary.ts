@@ -112,7 +112,7 @@ export const ErrorCode = {
    */
   TIMEOUT: -1004,
   /**
-   * This client has lost the lock, leadership, item or task, and another client may own it. The
+   * This client has lost the lock, leadership, item or job, and another client may own it. The
    * write was not applied, unless the error's outcome indicates otherwise.
    */
   CLAIM_LOST: -1005,
@@ -127,8 +127,7 @@ export const ErrorCode = {
   /** The client could not reach any server within `connect_timeout_ms`. */
   NOT_CONNECTED: -1009,
   /**
-   * The task failed permanently and became a dead letter. The error carries the cause, and its
-   * message contains the reason.
+   * The job failed permanently. The error carries the cause, and its message contains the reason.
    */
   TASK_FAILED: -1010,
   /** The call would wait for the callback or handler from which it was made. */
@@ -138,7 +137,7 @@ export const ErrorCode = {
    * released.
    */
   CANCELLED: -1012,
-  /** The task was not submitted, because more than `max_waiting` tasks would be waiting. */
+  /** The job was not submitted, because more than `max_waiting` jobs would be waiting. */
   QUEUE_FULL: -1013,
 } as const;
 

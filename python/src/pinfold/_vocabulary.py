@@ -716,7 +716,7 @@ class CallTimeoutError(Error, TimeoutError):
 
 
 class ClaimLostError(Error):
-    """This client has lost the lock, leadership, item or task, and another client may own it. The write was not applied, unless the error's outcome indicates otherwise."""
+    """This client has lost the lock, leadership, item or job, and another client may own it. The write was not applied, unless the error's outcome indicates otherwise."""
 
     code = -1005
     name = "CLAIM_LOST"
@@ -751,7 +751,7 @@ class NotConnectedError(Error, ConnectionError):
 
 
 class TaskFailedError(Error):
-    """The task failed permanently and became a dead letter. The error carries the cause, and its message contains the reason."""
+    """The job failed permanently. The error carries the cause, and its message contains the reason."""
 
     code = -1010
     name = "TASK_FAILED"
@@ -772,7 +772,7 @@ class CancelledError(Error):
 
 
 class QueueFullError(Error):
-    """The task was not submitted, because more than `max_waiting` tasks would be waiting."""
+    """The job was not submitted, because more than `max_waiting` jobs would be waiting."""
 
     code = -1013
     name = "QUEUE_FULL"

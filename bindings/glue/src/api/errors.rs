@@ -287,7 +287,7 @@ pub(super) static ERRORS: &[ErrorCode] = &[
     error(
         -1005,
         "CLAIM_LOST",
-        "This client has lost the lock, leadership, item or task, and another client may own it. \
+        "This client has lost the lock, leadership, item or job, and another client may own it. \
          The write was not applied, unless the error's outcome indicates otherwise.",
         "No. Stop the work, and acquire ownership again if needed.",
     )
@@ -324,9 +324,9 @@ pub(super) static ERRORS: &[ErrorCode] = &[
     error(
         -1010,
         "TASK_FAILED",
-        "The task failed permanently and became a dead letter. The error carries the cause, and \
-         its message contains the reason.",
-        "No. `pinfold queue retry` runs the task again.",
+        "The job failed permanently. The error carries the cause, and its message contains the \
+         reason.",
+        "No. `pinfold queue retry` runs the job again.",
     ),
     error(
         -1011,
@@ -345,7 +345,7 @@ pub(super) static ERRORS: &[ErrorCode] = &[
     error(
         -1013,
         "QUEUE_FULL",
-        "The task was not submitted, because more than `max_waiting` tasks would be waiting.",
+        "The job was not submitted, because more than `max_waiting` jobs would be waiting.",
         "Yes, once the workers have caught up.",
     ),
 ];

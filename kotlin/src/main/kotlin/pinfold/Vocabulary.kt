@@ -155,7 +155,7 @@ public class ForkedException internal constructor(failure: Failure) : PinfoldExc
 public class TimeoutException internal constructor(failure: Failure) : PinfoldException(failure)
 
 /**
- * This client has lost the lock, leadership, item or task, and another client may own it. The write
+ * This client has lost the lock, leadership, item or job, and another client may own it. The write
  * was not applied, unless the error's outcome indicates otherwise.
  */
 public class ClaimLostException internal constructor(failure: Failure) : PinfoldException(failure)
@@ -172,10 +172,7 @@ public class PanicException internal constructor(failure: Failure) : PinfoldExce
 /** The client could not reach any server within `connect_timeout_ms`. */
 public class NotConnectedException internal constructor(failure: Failure) : PinfoldException(failure)
 
-/**
- * The task failed permanently and became a dead letter. The error carries the cause, and its
- * message contains the reason.
- */
+/** The job failed permanently. The error carries the cause, and its message contains the reason. */
 public class TaskFailedException internal constructor(failure: Failure) : PinfoldException(failure)
 
 /** The call would wait for the callback or handler from which it was made. */
@@ -187,7 +184,7 @@ public class WouldDeadlockException internal constructor(failure: Failure) : Pin
  */
 public class CancelledException internal constructor(failure: Failure) : PinfoldException(failure)
 
-/** The task was not submitted, because more than `max_waiting` tasks would be waiting. */
+/** The job was not submitted, because more than `max_waiting` jobs would be waiting. */
 public class QueueFullException internal constructor(failure: Failure) : PinfoldException(failure)
 
 /** Returns the exception that corresponds to the failure's code. */
