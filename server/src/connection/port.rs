@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::config::Config;
+use crate::config::{Config, Settings};
 use crate::environment::{Listener, Socket};
 use crate::statistics::{Counter, DistinctLog};
 
@@ -47,7 +47,8 @@ impl DescriptorReserve {
         let has_http = config.admin.listen().is_some() || config.metrics.listen().is_some();
         DescriptorReserve {
             for_peers: kind != PortKind::Peer && config.is_distributed(),
-            for_http: kind == PortKind::Client && has_http,
+            // A temporary server often runs under a shell's low limit, and nobody monitors it.
+            for_http: kind == PortKind::Client && has_http && !Settings::from(config).is_temporary,
         }
     }
 
@@ -129,5 +130,22 @@ impl Port {
         let Socket::Tcp(stream) = socket else { return false };
         let limit = descriptor_limit();
         stream.as_raw_fd() as usize >= limit.saturating_sub(self.reserve.size_under(limit))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn console_of_a_temporary_server_takes_no_descriptors_from_clients() {
+        let reserved =
+            |config: &Config| DescriptorReserve::new(PortKind::Client, config).size_under(256);
+        let mut config = Config::default();
+        config.property("test", "admin.enableServer", "true").unwrap();
+        assert_eq!(reserved(&config), 96);
+
+        config.property("test", "pinfold.temporary", "true").unwrap();
+        assert_eq!(reserved(&config), 32);
     }
 }
