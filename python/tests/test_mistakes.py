@@ -25,6 +25,10 @@ import pinfold
         (lambda app: pinfold.App("/a", task_defaults={"timeout": 1}), "time_limit"),
         (lambda app: pinfold.Client("127.0.0.1:1", session_timeout=1), "session_timeout_ms"),
         (lambda app: pinfold.Server(datadir="a"), "data_dir"),
+        (lambda app: pinfold.Lock(None, "/a", remove_when_emty=True), "remove_when_empty"),
+        (lambda app: pinfold.Master(None, "/a", stratgy=None), "strategy"),
+        (lambda app: pinfold.Worker(None, "/a", capcity=1), "capacity"),
+        (lambda app: pinfold.TaskQueue(None, "/a", maxWaiting=1), "max_waiting"),
     ],
 )
 def test_misspelt_option_gets_a_suggestion(call: Callable[[Any], object], nearest: str) -> None:

@@ -6,6 +6,7 @@ returning ``Any``. Only the ``.pyi`` stubs have the precise return types for eac
 
 from __future__ import annotations
 
+import inspect
 import re
 from pathlib import Path
 from types import FunctionType
@@ -49,7 +50,7 @@ def _annotate(module: dict[str, Any], owner: str, name: str, result: str) -> Non
         module[name] = annotated
     else:
         for base in cls.__mro__:
-            _annotate_parameters(getattr(vars(base).get("__init__"), "__annotations__", {}))
+            _annotate_parameters(getattr(inspect.unwrap(base.__init__), "__annotations__", {}))
         if cls.__module__ != module["__name__"] and types["return"] not in ("Any", result):
             # Both clients export this class, so show both return types.
             result = f"{types['return']} | {result}"

@@ -12,6 +12,7 @@ from typing import Any
 from .. import _conversion as to
 from .._dispatcher import logger
 from .._native import Op
+from .._option_names import checks_option_names
 from .._vocabulary import (
     CallTimeoutError,
     ClaimLostError,
@@ -46,6 +47,7 @@ class LeaderElection(ScopeFactory):
     _term: Callable[..., Any]
     _scope_call = "lead()"
 
+    @checks_option_names
     def __init__(
         self,
         client: Any,

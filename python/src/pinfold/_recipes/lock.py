@@ -8,6 +8,7 @@ from typing import Any
 from .. import _conversion as to
 from .._client.limit import milliseconds
 from .._native import Op
+from .._option_names import checks_option_names
 from .._vocabulary import LockLayout, LockMode
 from .given import ScopeFactory, own_client
 from .held import Acquisition, Scope
@@ -49,6 +50,7 @@ class Lock(LockQueue):
     Clients acquire the lock in request order. The lock is not reentrant.
     """
 
+    @checks_option_names
     def __init__(
         self,
         client: Any,
@@ -95,6 +97,7 @@ class ReadWriteLock(LockQueue):
 
     _scope_call = "read() or .write()"
 
+    @checks_option_names
     def __init__(
         self,
         client: Any,
@@ -157,6 +160,7 @@ class Semaphore(LockQueue):
     All clients must use the same value for ``permits``.
     """
 
+    @checks_option_names
     def __init__(
         self, client: Any, path: str, permits: int, *, remove_when_empty: bool = False
     ) -> None:

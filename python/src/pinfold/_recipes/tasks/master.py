@@ -9,6 +9,7 @@ from typing import Any
 from ... import _vocabulary as vocabulary
 from ..._dispatcher import logger
 from ..._native import Op, default_id
+from ..._option_names import checks_option_names
 from ..._vocabulary import AssignmentStrategy, FreeWorker, RecipeEvent, RecipeEventKind, WaitingTask
 from ..recipe import Recipe
 
@@ -27,6 +28,7 @@ class Master(Recipe):
     # The synchronous and asyncio subclasses call a custom strategy in this hook.
     _wanted: Callable[[Strategy, WaitingTask, list[FreeWorker]], None]
 
+    @checks_option_names
     def __init__(
         self,
         client: Any,

@@ -9,7 +9,7 @@ from typing import Any
 from ... import _conversion as to
 from ... import _vocabulary as vocabulary
 from ..._native import Op
-from ..._option_names import unknown_option
+from ..._option_names import checks_option_names, unknown_option
 from ..._vocabulary import SUBMIT_OPTIONS, QueueCounts, QueueMetrics, TaskResult
 from ..followed import follow
 from ..given import own_client
@@ -34,6 +34,7 @@ class TaskQueue:
     _results: Callable[..., Any]
     _claim: Callable[..., Any]
 
+    @checks_option_names
     def __init__(self, client: Any, root: str, *, max_waiting: int | None = None) -> None:
         self._client, self.root = own_client(type(self), client), root
         self._max_waiting = max_waiting

@@ -13,6 +13,7 @@ from ... import _vocabulary as vocabulary
 from ..._client.limit import milliseconds
 from ..._dispatcher import logger
 from ..._native import Op, default_id
+from ..._option_names import checks_option_names
 from ..._vocabulary import ClaimLostError, RecipeEvent, RecipeEventKind
 from ...errors import Error
 from ..recipe import Recipe
@@ -38,6 +39,7 @@ class Worker(Recipe):
     # The synchronous and asyncio subclasses start processing a new assignment in this hook.
     _assigned: Callable[[Assignment], None]
 
+    @checks_option_names
     def __init__(
         self,
         client: Any,
