@@ -21,7 +21,7 @@ use crate::output::LogOptions;
 pub(crate) const WORK_HELP: &str = "\
 Options on the command line override the options of the App, which override the environment.
 
-SIGTERM or Ctrl-C stops the command after the running tasks have finished. Tasks that are still \
+SIGTERM or Ctrl-C stops the command after the running jobs have finished. Jobs that are still \
 running after --grace, or after a second signal, return to the queue without using an attempt.
 
 Examples:

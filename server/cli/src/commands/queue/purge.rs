@@ -102,7 +102,8 @@ async fn warn_of_jobs_not_due(queue: &TaskQueue, filters: &Filters, named: &[Job
         None => "any delayed and blocked jobs".to_owned(),
     };
     crate::print_error(format_args!(
-        "warning: --state waiting includes {included}; --state due leaves such jobs out"
+        "warning: --state waiting, the default, includes {included}; --state due leaves such jobs \
+         out"
     ));
 }
 
