@@ -60,15 +60,17 @@ async fn listings_exceed_the_in_flight_limit() {
 }
 
 #[tokio::test]
-async fn status_fits_an_in_flight_limit_of_four() {
+async fn status_of_a_waiting_task_fits_a_small_in_flight_limit() {
     let fixture = Fixture::start();
     let root = fixture.root("status");
     let submitter = TaskQueue::new(fixture.client().await, &root);
     let tasks = submitter.submit_many(vec![Bytes::new()]).await.unwrap();
-    let options = Options { in_flight_limit: 4, ..Options::new(&fixture.hosts) };
-    let queue = TaskQueue::new(Client::connect(options).await.unwrap(), &root);
-    let status = queue.status(&tasks[0]).await.unwrap().unwrap();
-    assert_eq!(status.state(), TaskState::Waiting);
+    for in_flight_limit in 3..=5 {
+        let options = Options { in_flight_limit, ..Options::new(&fixture.hosts) };
+        let queue = TaskQueue::new(Client::connect(options).await.unwrap(), &root);
+        let status = queue.status(&tasks[0]).await.unwrap().unwrap();
+        assert_eq!(status.state(), TaskState::Waiting);
+    }
 }
 
 #[tokio::test]

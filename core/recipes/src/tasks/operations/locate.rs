@@ -110,13 +110,6 @@ pub(crate) async fn locate(
 ) -> Result<Option<Location>, Error> {
     // The server answers in order, so the reads follow the `sync`.
     let mut synced = Some(client.sync(layout.root()));
-    if client.options().in_flight_limit < FIRST_PASS_REQUESTS
-        && let Some(synced) = synced.take()
-    {
-        // The client would otherwise reject the same read in every attempt.
-        none_if_missing(synced.await)?;
-    }
-
     let mut workers = Vec::new();
     let mut pass = 0;
     loop {
@@ -126,8 +119,9 @@ pub(crate) async fn locate(
         }
 
         let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
-        let waiting = if pass == 0 {
-            // This read needs no stat first, unless the session has other transfers.
+        let waiting = if pass == 0 && client.options().in_flight_limit >= FIRST_PASS_REQUESTS {
+            // This read needs no stat first, unless the session has other transfers. It is sent
+            // last, so a client with a lower limit would reject it in every attempt.
             Either::Left(bulk::get(client, &layout.task(task)).map(none_if_missing))
         } else {
             Either::Right(read_record(client, layout.task(task), is_exact))
