@@ -81,9 +81,10 @@ const STORAGE: &[SettingDoc] = settings! {
     /// ensemble. With `true`, a disk that is not mounted is not mistaken for an empty one. The
     /// server deletes the files once it has data.
     "pinfold.requireInitialize" = "false";
-    /// Whether the data is thrown away when the server stops, as in a test. Workers then leave the
-    /// rows of an outbox that other servers use alone. `pinfold work --dev` and an embedded server
-    /// without a data directory set this themselves.
+    /// Whether the server is marked as temporary, as in a test. Workers then do not relay an outbox
+    /// that other servers use, and no file descriptors are reserved for the HTTP ports. The setting
+    /// deletes no data. `pinfold work --dev` and an embedded server without a data directory set it
+    /// themselves.
     "pinfold.temporary" = "false";
     /// Whether a server with an empty data directory may help bootstrap a new ensemble. With
     /// `false`, the directory must contain a file named `initialize`, so a lost disk is not

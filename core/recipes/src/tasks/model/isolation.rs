@@ -10,8 +10,8 @@
 //! most suspects are harmless and would otherwise run one at a time. Every wait in this scheme has
 //! a limit, because tasks can run for hours or depend on each other.
 //!
-//! A task with unlimited attempts has no last one. It is isolated after each crash instead, once it
-//! has had as many attempts as a task with the default limit.
+//! A task with unlimited attempts has no last one. It is isolated after each crash instead, from
+//! the attempt that would be its last under the default limit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
