@@ -100,7 +100,8 @@ def test_receipts_give_way_each_time_that_a_quota_is_full(
 
 
 def test_shortage_spares_the_newest_receipts_and_is_then_forgotten(shop: Shop) -> None:
-    shop.client.create("/ballast", b"")
+    # The first data of an empty znode would count with the znode's overhead, and exceed 4 KiB.
+    shop.client.create("/ballast", b"x")
     with suppress(pinfold.QuotaExceededError):
         for number in itertools.count():
             shop.client.create(f"/ballast/{number}", b"x" * 10_000)
