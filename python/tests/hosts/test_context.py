@@ -44,14 +44,18 @@ async def test_callbacks_keep_their_context(flavour: Flavour, hosts: str) -> Non
     recorder = Recorder()
     REQUEST.set("first request")
     async with flavour.open(hosts) as client:
-        client.on_state(recorder.callback("state"))
         await settle(client.exists("/node", watch=recorder.callback("one-shot watch")))
         await settle(client.add_watch("/node", callback=recorder.callback("persistent watch")))
-        hold = await settle(flavour.module.Lock(client, "/lock").acquire())
-        hold.on_lost(recorder.callback("loss"))
         REQUEST.set("later request")
         await settle(client.create("/node"))
         await settle(client.set("/node", b"again"))
+        # Closing the client drops the watch callbacks that have not started.
+        await recorder.check()
+
+        client.on_state(recorder.callback("state"))
+        hold = await settle(flavour.module.Lock(client, "/lock").acquire())
+        hold.on_lost(recorder.callback("loss"))
+        REQUEST.set("last request")
     await recorder.check()
 
 
