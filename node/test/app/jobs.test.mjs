@@ -34,9 +34,10 @@ const invalid = (message) => failing("INVALID_ARGUMENT", { message });
 async function assertTimesOut(job, timeoutMs, reason) {
   let isOverdue = false;
   const timer = setTimeout(() => (isOverdue = true), 500);
-  const error = await job.result({ timeoutMs }).catch((error) => error);
+  const result = job.result({ timeoutMs });
+  await assert.rejects(result, failing("TIMEOUT"));
   clearTimeout(timer);
-  assert.equal(error.codeName, "TIMEOUT");
+  const error = await result.catch((error) => error);
   if (isOverdue && error.message.includes("the servers do not respond")) return;
   assert.match(error.message, reason);
 }
