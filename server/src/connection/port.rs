@@ -47,7 +47,8 @@ impl DescriptorReserve {
         let has_http = config.admin.listen().is_some() || config.metrics.listen().is_some();
         DescriptorReserve {
             for_peers: kind != PortKind::Peer && config.is_distributed(),
-            // A temporary server often runs under a shell's low limit, and nobody monitors it.
+            // A temporary server usually inherits a low limit on open files. Reserving descriptors
+            // for its console would reduce the number of clients that it accepts.
             for_http: kind == PortKind::Client && has_http && !Settings::from(config).is_temporary,
         }
     }

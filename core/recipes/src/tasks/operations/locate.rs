@@ -121,7 +121,7 @@ pub(crate) async fn locate(
         let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
         let waiting = if pass == 0 && client.options().in_flight_limit >= FIRST_PASS_REQUESTS {
             // This read needs no stat first, unless the session has other transfers. It is sent
-            // last, so a client with a lower limit would reject it in every attempt.
+            // last, so a client with a lower `in_flight_limit` would always reject it.
             Either::Left(bulk::get(client, &layout.task(task)).map(none_if_missing))
         } else {
             Either::Right(read_record(client, layout.task(task), is_exact))
