@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -77,6 +78,15 @@ class Supervisor:
 
     def stop(self) -> int:
         self.process.send_signal(signal.SIGTERM)
+        return self.wait()
+
+    def interrupt_until_exit(self) -> int:
+        """Repeats SIGINT, as holding down Ctrl-C does. Returns the exit status."""
+        deadline = time.monotonic() + PATIENCE
+        while self.process.poll() is None:
+            assert time.monotonic() < deadline, f"the supervisor is still running:\n{self.output}"
+            self.process.send_signal(signal.SIGINT)
+            time.sleep(0.03)
         return self.wait()
 
 

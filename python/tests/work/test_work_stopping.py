@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import resource
 import signal
 import subprocess
 import sys
+import time
+from contextlib import suppress
 from pathlib import Path
 
+from relay import relay
 from supervised import PATIENCE, failure, submitter, supervise
 
 import pinfold
@@ -41,6 +45,39 @@ def test_exit_handler_runs_until_the_grace_period_ends(hosts: str, tmp_path: Pat
         supervisor.process.terminate()
         supervisor.wait_for("flushed")
         assert supervisor.stop() == 0
+
+
+def test_outcomes_are_confirmed_on_a_slow_link_despite_repeated_signals(tmp_path: Path) -> None:
+    with (
+        pinfold.Server() as server,
+        relay(server.address, delay=0.05) as (relayed, _),
+        supervise(tmp_path, relayed, "-p1", "--grace=1h") as supervisor,
+        submitter(server.address) as app,
+    ):
+        job = app.remote("hang", max_attempts=1).submit()
+        supervisor.wait_for_start(job)
+        assert supervisor.interrupt_until_exit() == 0
+        status = job.status()
+        assert (status.place, status.attempt) == ("waiting", 1)
+
+
+def test_repeated_signals_end_the_wait_for_a_server_that_is_down(tmp_path: Path) -> None:
+    options = ["-p1", "--grace=1h", "--session-timeout=40s"]
+    with (
+        pinfold.Server() as server,
+        supervise(tmp_path, server.address, *options) as supervisor,
+        submitter(server.address) as app,
+    ):
+        child = supervisor.wait_for_start(app.remote("wait_for_file").submit("release"))
+        server.crash()
+        supervisor.process.terminate()
+        (tmp_path / "release").touch()
+        # Once the child has exited, the supervisor only waits for the result to be stored.
+        with suppress(ProcessLookupError):
+            while True:
+                os.kill(child, 0)
+                time.sleep(0.1)
+        assert supervisor.interrupt_until_exit() == 75
 
 
 def test_neither_a_hung_nor_an_occupied_child_blocks_a_last_attempt(

@@ -193,15 +193,29 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    /// Waits for the remaining outcomes to be recorded, and leaves the queue.
-    async fn finish(mut self, signals: &mut Signals) -> Result<PoolEnd, Failure> {
-        let limit = self.pool.remaining_grace(Instant::now()).max(MIN_COMMIT_TIMEOUT);
+    /// Waits until the remaining outcomes are recorded, the grace period ends or a signal arrives.
+    ///
+    /// The writes get [`MIN_COMMIT_TIMEOUT`] in any case. Otherwise, a repeated Ctrl-C would make
+    /// the command report a failure for outcomes that the servers are about to confirm.
+    async fn wait_for_writes(&mut self, signals: &mut Signals) {
+        let now = Instant::now();
+        let limit = self.pool.remaining_grace(now).max(MIN_COMMIT_TIMEOUT);
         let recorded = async { while self.writes.next().await.is_some() {} };
+        let interrupted = async {
+            signals.next().await;
+            self.pool.on_signal(Instant::now());
+            sleep_until(now + MIN_COMMIT_TIMEOUT).await;
+        };
         tokio::select! {
             biased;
             _ = timeout(limit, recorded) => {}
-            _ = signals.next() => self.pool.on_signal(Instant::now()),
+            () = interrupted => {}
         }
+    }
+
+    /// Waits for the remaining outcomes to be recorded, and leaves the queue.
+    async fn finish(mut self, signals: &mut Signals) -> Result<PoolEnd, Failure> {
+        self.wait_for_writes(signals).await;
 
         // Recording an outcome needs the worker's session, so the worker leaves only now.
         let unrecorded = self.writes.len();
