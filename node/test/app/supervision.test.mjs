@@ -204,7 +204,7 @@ describe("pinfold work", { concurrency: true }, () => {
   test("an outage uses no attempt, and does not stop a job with one attempt", async (t) => {
     const server = await Server.start({ tickTimeMs: 100 });
     t.after(() => server.stop());
-    const { app, logged, output } = work(t, ["-p2", "--session-timeout=2s"], server.address);
+    const { app, logged, output, stop } = work(t, ["-p2", "--session-timeout=2s"], server.address);
     const single = await app.remote("wait", { maxAttempts: 1 }).submit("restarted");
     const other = await app.remote("wait").submit("restarted");
     for (const { id } of [single, other]) await logged(`started ${id}`);
@@ -215,6 +215,8 @@ describe("pinfold work", { concurrency: true }, () => {
     writeFileSync(join(dir, "restarted"), "");
     await server.restart();
     assert.deepEqual([await single.result(), await other.result()], [1, 1]);
+    // A result can arrive before the handler's output has been read.
+    await stop();
     const starts = ({ id }) => output().split(`started ${id}`).length - 1;
     assert.deepEqual([single, other].map(starts), [1, 2]);
   });
