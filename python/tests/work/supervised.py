@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -110,6 +110,14 @@ def submitter(hosts: str) -> Iterator[pinfold.App]:
         yield app
     finally:
         app.close()
+
+
+def wait_for_exit(process: int) -> None:
+    """Waits for a process that is not a child of this one."""
+    with suppress(ProcessLookupError):
+        while True:
+            os.kill(process, 0)
+            time.sleep(0.01)
 
 
 def failure(job: pinfold.Job[Any]) -> str:

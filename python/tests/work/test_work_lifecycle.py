@@ -6,12 +6,10 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from supervised import PATIENCE, failure, submitter, supervise
+from supervised import PATIENCE, failure, submitter, supervise, wait_for_exit
 
 import pinfold
 
@@ -53,11 +51,7 @@ def test_ctrl_c_finishes_tasks_and_a_second_one_returns_them(hosts: str, tmp_pat
         (tmp_path / "release").touch()
         assert brief.result(PATIENCE) == 1
         # A signal that closely follows the first counts as its copy.
-        while supervisor.process.poll() is None:
-            supervisor.process.send_signal(signal.SIGINT)
-            with suppress(subprocess.TimeoutExpired):
-                supervisor.process.wait(0.2)
-        assert supervisor.wait() == 0
+        assert supervisor.interrupt_until_exit() == 0
         statuses = [job.status() for job in (hung, late)]
         assert [(status.place, status.attempt) for status in statuses] == [("waiting", 1)] * 2
 
@@ -101,14 +95,6 @@ def test_outages_stop_neither_the_pool_nor_its_time_limits(tmp_path: Path) -> No
             supervisor.wait_for("registered again")
             assert app.remote("pid").submit().result(PATIENCE)
             assert supervisor.stop() == 0
-
-
-def wait_for_exit(process: int) -> None:
-    """Waits for a process that is not a child of this one."""
-    with suppress(ProcessLookupError):
-        while True:
-            os.kill(process, 0)
-            time.sleep(0.01)
 
 
 @pytest.mark.parametrize(

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import os
 import resource
 import signal
 import subprocess
 import sys
-import time
-from contextlib import suppress
 from pathlib import Path
 
 from relay import relay
-from supervised import PATIENCE, failure, submitter, supervise
+from supervised import PATIENCE, failure, submitter, supervise, wait_for_exit
 
 import pinfold
 
@@ -73,10 +70,7 @@ def test_repeated_signals_end_the_wait_for_a_server_that_is_down(tmp_path: Path)
         supervisor.process.terminate()
         (tmp_path / "release").touch()
         # Once the child has exited, the supervisor only waits for the result to be stored.
-        with suppress(ProcessLookupError):
-            while True:
-                os.kill(child, 0)
-                time.sleep(0.1)
+        wait_for_exit(child)
         assert supervisor.interrupt_until_exit() == 75
 
 
