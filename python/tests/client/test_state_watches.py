@@ -160,6 +160,20 @@ def test_a_forked_child_warns_once_of_its_open_watches(hosts: str) -> None:
     assert run_script(script, hosts).stderr.count("does not run in this forked process") == 1
 
 
+def test_the_fork_warning_calls_no_log_handler_and_is_not_repeated(hosts: str) -> None:
+    script = """
+    import logging, os, sys, pinfold
+    logging.basicConfig(stream=sys.stdout)
+    with pinfold.Client(sys.argv[1]) as client, pinfold.watch_children(client, "/", len):
+        for _ in range(2):
+            if os.fork() == 0:
+                os._exit(0)
+            os.wait()
+    """
+    done = run_script(script, hosts)
+    assert [text.count("this forked process") for text in (done.stdout, done.stderr)] == [0, 1]
+
+
 async def test_async_callbacks_of_a_group_run_one_at_a_time(hosts: str) -> None:
     steps: list[str] = []
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import os
+import sys
 import weakref
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
-from .._dispatcher import logger
 from .followed import Pulled, follow
 from .given import check_function, own_client
 from .listener import Listener, OnError
@@ -86,17 +87,25 @@ def start_watch(
 
 
 def _warn_of_inherited_watches() -> None:
-    """Warns a forked child, which gets no error if it only reads what a callback has stored."""
+    """Warns a forked child, which gets no error if it only reads what a callback has stored.
+
+    A log handler could wait for a lock that another library's fork hook has yet to release, and a
+    stream would flush the parent's buffer. The warning therefore goes straight to the descriptor.
+    """
     for watch in _started:
         listener = watch._listener
         if listener is not None and listener.is_open:
-            logger.warning(
-                "%s does not run in this forked process, so its last state will become stale; "
-                "create the client and its watches after the fork",
-                listener.subject,
+            warning = (
+                f"pinfold: {listener.subject} does not run in this forked process, so its last "
+                "state will become stale; create the client and its watches after the fork\n"
             )
+            # If the process was started without standard error, another file has its descriptor.
+            if sys.__stderr__ is not None:
+                with suppress(OSError):
+                    os.write(2, warning.encode())
             break
     _started.clear()
 
 
-os.register_at_fork(after_in_child=_warn_of_inherited_watches)
+# Only the first child warns, because uvloop also runs these hooks for each subprocess.
+os.register_at_fork(after_in_parent=_started.clear, after_in_child=_warn_of_inherited_watches)
