@@ -197,6 +197,9 @@ class RunningTask:
         thread, context = self._site or (0, Context())
         error = TimeoutError(reason).with_traceback(current_traceback(thread, self._coroutine))
         self._timeout = error
+        if self._site is None:
+            # The handler may have returned since its stack was read.
+            self._timeout = TimeoutError(reason)
 
         def log() -> None:
             message = "attempt %d of task %s timed out in %s()"
@@ -205,6 +208,13 @@ class RunningTask:
         # The handler may hold the lock of a log handler. Its context has the tags for a report.
         start_new_thread(context.run, (log,))
         return error
+
+    def _release_handler(self) -> None:
+        """Drops the handler's context and stack, which would keep its variables in a cycle."""
+        self._site = None
+        if self._timeout is not None:
+            # Another thread may still be logging the original.
+            self._timeout = TimeoutError(*self._timeout.args)
 
     def _cancel(self, reason: str) -> None:
         self._reason, self._is_cancelled = reason, True
@@ -255,7 +265,7 @@ def run(
             with _Entered(running), hooks.around(running, run_coroutine):
                 result = call()
     finally:
-        running._site = None
+        running._release_handler()
     if (submit_once := running._submit_once) is not None:
         running._submit_once = None
         submit_once.wait()
@@ -284,7 +294,7 @@ async def run_async(
                 async with hooks.around_async(running):
                     result = await call()
     finally:
-        running._site = None
+        running._release_handler()
     if (submit_once := running._submit_once) is not None:
         running._submit_once = None
         await submit_once.wait_async()

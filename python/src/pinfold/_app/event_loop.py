@@ -68,14 +68,16 @@ async def captured(coroutine: Coroutine[Any, Any, T]) -> Callable[[], T]:
     """Awaits ``coroutine``, and returns a function that returns its result or raises its exception.
 
     An asyncio task cannot pass on every exception. ``SystemExit``, for example, stops its loop.
+    Call the function only once.
     """
     try:
         result = await coroutine
     except BaseException as error:
-        failure = error
+        # The traceback refers to this frame, so a plain variable would form a reference cycle.
+        failures = [error]
 
         def fail() -> T:
-            raise failure
+            raise failures.pop()
 
         return fail
     return lambda: result

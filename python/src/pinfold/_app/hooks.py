@@ -237,12 +237,15 @@ def _held_open(manager: AbstractAsyncContextManager[None], run: RunCoroutine) ->
     """
 
     holders: list[asyncio.Task[Callable[[], None]]] = []
+    # The block's exception. A variable or a future would form a cycle with its traceback.
+    failures: list[BaseException] = []
 
     async def hold(entered: asyncio.Future[Context], ended: asyncio.Future[Any]) -> None:
         async with manager:
             entered.set_result(copy_context())
-            if (error := await ended) is not None:
-                raise error
+            await ended
+            if failures:
+                raise failures.pop()
 
     async def enter() -> tuple[Context, asyncio.Future[Any], asyncio.Task[Callable[[], None]]]:
         loop = asyncio.get_running_loop()
@@ -253,10 +256,10 @@ def _held_open(manager: AbstractAsyncContextManager[None], run: RunCoroutine) ->
             holder.result()()
         return entered.result(), ended, holder
 
-    async def leave(error: BaseException | None) -> None:
+    async def leave() -> None:
         # The future is cancelled if the holder was, for example by a task group in the manager.
         if not ended.done():
-            ended.set_result(error)
+            ended.set_result(None)
         (await holder)()
 
     async def abandon() -> None:
@@ -274,9 +277,10 @@ def _held_open(manager: AbstractAsyncContextManager[None], run: RunCoroutine) ->
         with using_variables(context):
             yield
     except BaseException as error:
-        run(leave(error))
+        failures.append(error)
+        run(leave())
         raise
-    run(leave(None))
+    run(leave())
 
 
 @contextmanager
