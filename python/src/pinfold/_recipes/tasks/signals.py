@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 import threading
@@ -19,6 +20,9 @@ _forwarding: list[Callable[[], object]] = []
 _unforwarded: list[tuple[int, FrameType | None]] = []
 # The signal mask of each thread that is forking, by thread ID.
 _masks: dict[int, set[Any]] = {}
+# The parent's frames and handlers. Freeing them in a fork hook could run the application's
+# finalizers.
+_inherited: list[object] = []
 
 
 @contextmanager
@@ -60,6 +64,9 @@ def on_signal(listener: Callable[[], object], forwards: bool = False) -> Iterato
 def _forward(number: int, frame: FrameType | None) -> None:
     """Calls the handler of a signal, unless it is a default of Python or asyncio."""
     handler = signal.getsignal(number)
+    # uvloop installs a method of its loop, which has already seen the signal on its wakeup socket.
+    if isinstance(getattr(handler, "__self__", None), asyncio.AbstractEventLoop):
+        return
     # `asyncio.run` installs a `functools.partial`.
     module = getattr(getattr(handler, "func", handler), "__module__", None)
     is_default = handler is signal.default_int_handler or module == "asyncio.runners"
@@ -93,6 +100,7 @@ def _after_fork() -> None:
 
 
 def _after_fork_in_child() -> None:
+    _inherited.extend((*_unforwarded, *map(signal.getsignal, _previous_handlers)))
     _listeners.clear()
     _forwarding.clear()
     _unforwarded.clear()
