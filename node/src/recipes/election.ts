@@ -42,7 +42,17 @@ export interface LeadOptions {
 
 const LEAD: argument.Names<LeadOptions> = { ...ACQUIRE, stopOnSignals: 1 };
 
+// Unlike a member of the class, this one can be overridden by both a field and an accessor.
+export interface LeaderElection {
+  /**
+   * Whether a term that was won through this object is held. It contacts no server, so a probe or
+   * a request handler can read it.
+   */
+  isLeader: boolean;
+}
+
 /** Elects one leader among the clients that campaign on the same znode. */
+// biome-ignore lint/suspicious/noUnsafeDeclarationMerging: the static block defines `isLeader`.
 export class LeaderElection {
   readonly #inbox: Inbox;
   readonly #path: string;
@@ -59,12 +69,18 @@ export class LeaderElection {
     this.#priority = priority;
   }
 
-  /**
-   * Whether a term that was won through this object is held. It contacts no server, so a probe or
-   * a request handler can read it.
-   */
-  get isLeader(): boolean {
-    return this.#latest?.isHeld ?? false;
+  static {
+    Object.defineProperty(LeaderElection.prototype, "isLeader", {
+      configurable: true,
+      get(this: LeaderElection): boolean {
+        return this.#latest?.isHeld ?? false;
+      },
+      // An application may keep its own flag under this name.
+      set(this: LeaderElection, value: unknown): void {
+        const field = { value, configurable: true, enumerable: true, writable: true };
+        Object.defineProperty(this, "isLeader", field);
+      },
+    });
   }
 
   /**

@@ -255,3 +255,17 @@ test("a single attempt acquires a free lock, and can time out", async (t) => {
   await server.restoreLink();
   assert.ok((await lock.acquire()).isHeld);
 });
+
+test("an application can keep its own isLeader flag", async (t) => {
+  class Elector extends LeaderElection {
+    constructor(client, path) {
+      super(client, path);
+      this.isLeader = false;
+    }
+  }
+  const { client, path, election } = await candidate(t);
+  const elector = new Elector(client, path);
+  assert.equal(await elector.run(() => elector.isLeader), false);
+  elector.isLeader = true;
+  assert.deepEqual([{ ...elector }, election.isLeader], [{ isLeader: true }, false]);
+});

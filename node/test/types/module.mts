@@ -123,3 +123,17 @@ export async function leadAndWatch(client: Client): Promise<bigint | undefined> 
   await election.observe(({ token }) => token);
   return election.run(async ({ token }) => token, { stopOnSignals: true });
 }
+
+export class ElectionWithFlag extends LeaderElection {
+  isLeader = false;
+}
+
+export class ElectionWithAccessor extends LeaderElection {
+  override get isLeader(): boolean {
+    return super.isLeader;
+  }
+}
+
+export function stepDown(election: LeaderElection): void {
+  election.isLeader = false;
+}

@@ -95,3 +95,14 @@ async def rejected() -> None:
     resize.submit("1")  # type: ignore[arg-type]
     app.task(max_retries=1)  # type: ignore[call-overload]
     pinfold.App("/shop", timeout=1)  # type: ignore[call-arg]
+
+
+class ElectionWithFlag(pinfold.LeaderElection):
+    def step_down(self) -> None:
+        self.is_leader = False
+
+
+class ElectionWithProperty(pinfold.LeaderElection):
+    @property
+    def is_leader(self) -> bool:
+        return assert_type(super().is_leader, bool)

@@ -280,6 +280,66 @@ async def test_a_repeated_signal_reaches_the_own_handler_once_after_resigning(
     assert leaders == [None]
 
 
+def test_a_signal_is_not_forwarded_to_an_event_loop(rival: pinfold.Client) -> None:
+    calls = []
+
+    class Loop(asyncio.AbstractEventLoop):
+        """Handles signals with a method, as uvloop does."""
+
+        def on_signal(self, number: int, _: object) -> None:
+            calls.append(number)
+
+    previous = signal.signal(signal.SIGTERM, Loop().on_signal)
+    try:
+        election = pinfold.LeaderElection(rival, "/election")
+        election.run(lambda _: signal.raise_signal(signal.SIGTERM), stop_on_signals=True)
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+    assert calls == []
+
+
+def test_a_fork_runs_no_finalizer_of_the_application(hosts: str) -> None:
+    script = """
+    import os, signal, sys, pinfold
+    parent = os.getpid()
+
+    class Resource:
+        def stop(self, *_):
+            signal.raise_signal(signal.SIGTERM)
+
+        def __del__(self):
+            if os.getpid() != parent:
+                print("finalized", flush=True)
+
+    def work(term):
+        # Only the interrupted frame keeps the first object, and only the handler the second.
+        Resource().stop()
+        signal.signal(signal.SIGINT, Resource().stop)
+        if os.fork() == 0:
+            os._exit(0)
+        print(os.wait()[1])
+
+    with pinfold.Client(sys.argv[1]) as client:
+        pinfold.LeaderElection(client, "/election").run(work, stop_on_signals=True)
+    """
+    done = run_script(script, hosts)
+    assert done.stdout == "0\n", done.stderr
+
+
+async def test_an_application_can_keep_its_own_is_leader_flag(flavour: Flavour, hosts: str) -> None:
+    class Elector(flavour.module.LeaderElection):
+        def __init__(self, client: Any) -> None:
+            self.is_leader = False
+            super().__init__(client, "/election")
+
+    async with flavour.open(hosts) as client:
+        election = Elector(client)
+        await settle(election.campaign())
+        assert not election.is_leader
+        del election.is_leader
+        assert election.is_leader
+
+
 async def test_a_request_that_times_out_ends_only_the_term(
     flavour: Flavour, server: pinfold.Server, caplog: pytest.LogCaptureFixture
 ) -> None:

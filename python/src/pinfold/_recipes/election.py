@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .. import _conversion as to
 from .._dispatcher import logger
@@ -30,6 +30,12 @@ from .given import ScopeFactory, check_function, own_client
 from .held import Acquisition, Hold, Scope
 from .listener import OnError
 from .tasks.signals import on_signal
+
+if not TYPE_CHECKING:
+    from .overridable import overridable_property
+else:
+    # mypy allows both an assignment to this kind of property and a read-only override.
+    from functools import cached_property as overridable_property
 
 _SIGNAL_WINDOW_SECONDS = 1.0
 """How long further signals count as the first. A parent process may forward a signal that the whole
@@ -70,7 +76,7 @@ class LeaderElection(ScopeFactory):
         self._running: set[Candidate] = set()
         self._latest: Leadership | None = None
 
-    @property
+    @overridable_property
     def is_leader(self) -> bool:
         """Whether a term that was won through this object is :attr:`~Leadership.held`.
 
