@@ -113,6 +113,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The data on {{ $labels.instance }} is near its limit.
+          description: >-
+            Check for failed jobs. Unless an App sets keep_failed, they and their workflows'
+            results are kept forever.
           runbook_url: docs/runbook.md#out-of-memory
       - alert: PinfoldWritesRejected
         expr: increase(pinfold_rejected_writes_total[10m]) > 0
