@@ -29,6 +29,7 @@ async def database(_api: FastAPI | None = None) -> AsyncIterator[None]:
     await engine.dispose()
 
 
+# [readme
 app = pinfold.App("/orders")
 app.lifespan(database)  # in each worker process
 api = FastAPI(lifespan=database)  # in each web process
@@ -49,6 +50,7 @@ async def place_order() -> int:
     return order.id
 
 
+# readme]
 @api.get("/orders/{order_id}/paid")
 async def is_paid(order_id: int) -> bool:
     async with Session() as session:
