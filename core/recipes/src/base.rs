@@ -13,4 +13,6 @@ pub(crate) mod payload;
 pub(crate) mod registration;
 pub(crate) mod retry;
 pub(crate) mod session;
+#[cfg(test)]
+pub(crate) mod stored_form;
 pub(crate) mod znode;

@@ -269,3 +269,16 @@ pub(crate) fn validate_id(id: &str) -> Result<(), Error> {
          characters"
     )))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::record;
+
+    #[test]
+    fn tag_keeps_its_stored_form() {
+        let stored = record(r#"{"capacity":1,"by":"owner"}"#);
+        let replaced = replacement(&stored, &serde_json::json!({ "capacity": 2 }));
+        assert_eq!(replaced, record(r#"{"capacity":2,"by":"owner"}"#));
+    }
+}

@@ -41,7 +41,7 @@ pub struct Member {
 }
 
 /// The JSON header of a member's znode.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct MemberHead {
     capacity: u32,
 }
@@ -264,5 +264,16 @@ impl Membership {
     pub async fn leave(mut self) -> Result<(), Error> {
         self.guard.stop();
         self.registration.remove().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::assert_stored;
+
+    #[test]
+    fn member_keeps_its_stored_form() {
+        assert_stored(&MemberHead { capacity: 3 }, r#"{"capacity":3}"#);
     }
 }

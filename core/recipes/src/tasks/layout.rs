@@ -430,4 +430,35 @@ mod tests {
             assert_eq!(layout.parse_path(path), None, "{path}");
         }
     }
+
+    #[test]
+    fn paths_keep_their_stored_form() {
+        let layout = Layout::new("/app");
+        let task = TaskId::from_sequence(7);
+        let row = RowId::parse("0123456789abcdef0123456789abcdef").expect("valid row ID");
+        for (path, stored) in [
+            (layout.master(), "/app/master"),
+            (layout.worker("w1"), "/app/workers/w1"),
+            (layout.task(&task), "/app/tasks/t-0000000007"),
+            (layout.assignment("w1", &task), "/app/assign/w1/t-0000000007"),
+            (layout.result(&task), "/app/results/t-0000000007"),
+            (layout.dead_letter(&task), "/app/dead/t-0000000007"),
+            (layout.progress_of(&task), "/app/progress/t-0000000007"),
+            (layout.key("é-_:@+./"), "/app/keys/é-_:@+%2e%2f"),
+            (layout.submitters(), "/app/submitters"),
+            (layout.receipts_of(&task), "/app/receipts/t-0000000007"),
+            (layout.row_receipt(&row), "/app/outbox/receipts/01234/567/89abcdef0123456789abcdef"),
+            (layout.relays("jobs"), "/app/outbox/relays/jobs"),
+            (layout.schedule("nightly"), "/app/schedules/nightly"),
+            (layout.window("acme", 500), "/app/limits/500-acme"),
+            (layout.paused(), "/app/paused"),
+            (layout.function("resize", Setting::Paused), "/app/functions/paused-resize"),
+            (layout.function("resize", Setting::Limit), "/app/functions/limit-resize"),
+            (layout.aliases(), "/app/aliases"),
+            (layout.paused_worker("w1"), "/app/resting/w1"),
+            (layout.keep_ids(), "/app/keep-ids"),
+        ] {
+            assert_eq!(path, stored);
+        }
+    }
 }

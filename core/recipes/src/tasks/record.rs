@@ -13,6 +13,8 @@ pub(crate) mod call_receipt;
 pub(crate) mod compact;
 pub(crate) mod error_type;
 mod fields;
+#[cfg(test)]
+mod format_tests;
 pub(crate) mod function_control;
 mod id;
 pub(crate) mod key_limit;

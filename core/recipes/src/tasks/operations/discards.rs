@@ -177,6 +177,7 @@ async fn write(client: &Client, layout: &Layout, numbers: &[u64]) -> Result<(), 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::stored_form::assert_stored;
 
     #[test]
     fn adjacent_numbers_share_a_range() {
@@ -192,5 +193,11 @@ mod tests {
         assert!(even.iter().all(|number| discards.contains(*number)));
         assert!(discards.contains(1) && !discards.contains(1_997));
         assert_eq!(discards.joined_until, discards.discarded[0][1]);
+    }
+
+    #[test]
+    fn discards_keep_their_stored_form() {
+        let discards = Discards { discarded: vec![[1, 2]], joined_until: 3 };
+        assert_stored(&discards, r#"{"discarded":[[1,2]],"joined_until":3}"#);
     }
 }

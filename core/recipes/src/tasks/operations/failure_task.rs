@@ -119,3 +119,24 @@ pub(crate) fn describe_failure(task: &TaskId, letter: &DeadHead) -> Value {
         "error_type": letter.error_type(),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::read;
+
+    #[test]
+    fn payload_keeps_its_stored_form() {
+        let letter = r#"{
+            "attempt":2,"reason":"no route","error_type":"OSError",
+            "task":{"attempt":2,"turn":2,"needs":["resize()","workflow:{\"on_failure\":\"alert\"}"]}
+        }"#;
+        let payload = r#"{"args":[{
+            "attempts":2,"cause":"failed","error_type":"OSError","id":"t-0000000007",
+            "name":"resize","reason":"no route"
+        }]}"#;
+        let task =
+            FailureTask::of(&TaskId::from_sequence(7), &read(letter)).expect("a linked task");
+        assert_eq!(serde_json::from_slice::<Value>(&task.payload).ok(), Some(read(payload)));
+    }
+}

@@ -184,3 +184,18 @@ async fn commit_existing(client: &Client, ops: Vec<MultiOp>) -> Result<(), Error
         committed => committed.map(drop),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn receipt_keeps_its_stored_form() {
+        assert_eq!(HELD, b"held");
+        let state =
+            |data_length, version| RowState::of(&Stat { data_length, version, ..Stat::default() });
+        assert_eq!(state(4, 0), RowState::Held);
+        assert_eq!(state(0, 1), RowState::Released);
+        assert_eq!(state(0, 0), RowState::Unknown);
+    }
+}

@@ -57,3 +57,18 @@ impl Aliases {
         names.iter().chain(former.map(|(old, _)| old)).cloned().collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::assert_stored;
+
+    #[test]
+    fn aliases_keep_their_stored_form() {
+        let aliases = Aliases {
+            renamed: [("old".into(), "new".into())].into(),
+            unknown: Map::from_iter([("later".into(), 1.into())]),
+        };
+        assert_stored(&aliases, r#"{"renamed":{"old":"new"},"later":1}"#);
+    }
+}

@@ -111,4 +111,12 @@ mod tests {
         assert_eq!(["a"; 2].map(|payload| take(&mut receipts, payload)), names);
         assert!(take(&mut receipts, "a").ends_with("-2"));
     }
+
+    #[test]
+    fn name_keeps_its_stored_form() {
+        let after = ["t-02".to_owned(), "t-01".to_owned()];
+        let stored = "t-07/9a3b983df3f29211facb1a34d67dc9b0-0";
+        assert_eq!(attempt().take("bill", "order-17", b"[null]", "t-03", &after), stored);
+        assert_eq!(receipt_of(&format!("{stored}/submission")), Some(stored));
+    }
 }

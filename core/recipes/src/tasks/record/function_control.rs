@@ -101,7 +101,7 @@ pub(crate) enum Setting {
 }
 
 /// The data of a [`Setting::Limit`].
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LimitRecord {
     #[serde(flatten)]
     pub(crate) limit: FunctionLimit,
@@ -158,5 +158,18 @@ impl FunctionControl {
                 LimitRecord { limit: self.limit, names: self.names } = record.unwrap_or_default();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::assert_stored;
+
+    #[test]
+    fn limit_keeps_its_stored_form() {
+        let limit = FunctionLimit { max_running: 1, max_starts: 2, period_ms: 3 };
+        let json = r#"{"max_running":1,"max_starts":2,"period_ms":3,"names":["new","old"]}"#;
+        assert_stored(&LimitRecord { limit, names: vec!["new".into(), "old".into()] }, json);
     }
 }

@@ -103,6 +103,7 @@ impl fmt::Display for KeyLimit {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::stored_form::assert_stored;
 
     fn limit(key: &str, max_running: u32, max_starts: u32, period_ms: u64) -> KeyLimit {
         KeyLimit { key: key.to_owned(), max_running, max_starts, period_ms }
@@ -121,5 +122,11 @@ mod tests {
             let error = limit.check().expect_err("an invalid limit");
             assert!(error.message().contains(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn limit_keeps_its_stored_form() {
+        let json = r#"{"key":"acme","max_running":1,"max_starts":2,"period_ms":3}"#;
+        assert_stored(&limit("acme", 1, 2, 3), json);
     }
 }

@@ -232,3 +232,28 @@ impl WorkerHead {
         version <= self.links_version.max(self.links.into())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::assert_stored;
+
+    #[test]
+    fn links_keep_their_stored_form() {
+        let id = |name| CompactId::parse(name).expect("valid task ID");
+        let links = Links::from(Stored {
+            outputs: vec![(9, id("t-01"))],
+            outcomes: vec![id("t-01")],
+            after: vec![id("t-02")],
+            forward: Some((id("t-03"), "w1".into())),
+            on_failure: "alert".into(),
+            on_failure_options: Map::from_iter([("priority".into(), 4.into())]),
+            submit_once: true,
+        });
+        let json = r#"{
+            "outputs":[[9,"t-01"]],"outcomes":["t-01"],"after":["t-02"],"forward":["t-03","w1"],
+            "on_failure":"alert","on_failure_options":{"priority":4},"submit_once":true
+        }"#;
+        assert_stored(&links, json);
+    }
+}

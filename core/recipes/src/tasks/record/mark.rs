@@ -86,6 +86,7 @@ impl TaskHead {
 mod tests {
     use super::*;
     use crate::base::payload::{decode, encode};
+    use crate::base::stored_form::assert_stored;
     use crate::tasks::record::assigned_head;
 
     fn marked() -> TaskHead {
@@ -112,5 +113,24 @@ mod tests {
         assert_eq!(copied.mark(), None);
         let assigned = assigned_head(&marked(), 9);
         assert_eq!((assigned.mark(), assigned.options.max), (None, Some(5)));
+    }
+
+    #[test]
+    fn mark_keeps_its_stored_form() {
+        let mark = Mark {
+            reason: "obsolete".into(),
+            by: "cancellation".into(),
+            at: 1,
+            then: Sequel::Retry,
+            max: Some(2),
+        };
+        let json = r#"{"reason":"obsolete","by":"cancellation","at":1,"then":"retry","max":2}"#;
+        assert_stored(&mark, json);
+
+        let plain = Mark::new("", "", 0, Sequel::Letter);
+        assert_stored(&plain, r#"{"reason":"","by":"","at":0,"max":null}"#);
+
+        let sequels = [Sequel::Letter, Sequel::Retry, Sequel::Forget, Sequel::Purge];
+        assert_stored(&sequels, r#"["letter","retry","forget","purge"]"#);
     }
 }

@@ -48,3 +48,15 @@ impl StartRecord {
         record
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::assert_stored;
+
+    #[test]
+    fn start_record_keeps_its_stored_form() {
+        let record = StartRecord { through: 7, except: ["t-01".into()].into() };
+        assert_stored(&record, r#"{"through":7,"except":["t-01"]}"#);
+    }
+}

@@ -57,6 +57,7 @@ impl WindowRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::stored_form::assert_stored;
 
     #[test]
     fn starts_expire_as_the_record_ages() {
@@ -66,5 +67,12 @@ mod tests {
         let later = record.clone().aged(&stat, 72_001);
         assert_eq!((&later.starts[..], later.total()), (&[(3_000, 3)][..], 4));
         assert_eq!(record.clone().aged(&stat, 0), record, "a step back must not extend the wait");
+    }
+
+    #[test]
+    fn window_keeps_its_stored_form() {
+        let record =
+            WindowRecord { key: "a".into(), period_ms: 4, starts: vec![(3, 2)], offers: 1 };
+        assert_stored(&record, r#"{"key":"a","period_ms":4,"starts":[[3,2]],"offers":1}"#);
     }
 }

@@ -347,3 +347,19 @@ impl Purge<'_> {
         Ok(classified.iter().any(|(task, standing)| jobs.has_state(task, standing.state())))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::read;
+
+    #[test]
+    fn partial_header_reads_the_stored_form() {
+        let json =
+            r#"{"task":{"id":"submission","key":"order-17","progress":true,"follows":"t-01"}}"#;
+        let head = read::<PurgedHead>(json).task.expect("the task of a dead letter");
+        assert_eq!((&*head.id, &*head.key), ("submission", "order-17"));
+        assert!(head.progress);
+        assert_eq!(head.follows, CompactId::parse("t-01"));
+    }
+}

@@ -484,4 +484,16 @@ mod tests {
             assert!(search(name, "sqlite", "qmark").is_err(), "{name:?}");
         }
     }
+
+    #[test]
+    fn table_keeps_its_stored_form() {
+        let table = OutboxTable::new("/shop", "outbox", "sqlite", "qmark").expect("a valid table");
+        let schema = table.schema();
+        let names = schema.lines().filter_map(|line| line.split_whitespace().next());
+        let columns: Vec<_> = names.filter(|name| name.starts_with(char::is_lowercase)).collect();
+        assert_eq!(
+            columns.join(" "),
+            "seq id queue task payload options key_hash max_waiting size created_ms error"
+        );
+    }
 }

@@ -222,6 +222,7 @@ impl ScheduleRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::stored_form::{assert_stored, one_line};
 
     fn read(line: &str, mtime: i64) -> ScheduleRecord {
         let data = Bytes::from(format!("{line}\npayload"));
@@ -289,5 +290,33 @@ mod tests {
         let other = read(r#"{"every_ms":7000,"task":{"attempt":1}}"#, 9_000);
         let head = other.replacing(&before).head;
         assert_eq!((head.since, head.last, head.paused), (0, 6_000, true));
+    }
+
+    #[test]
+    fn schedule_keeps_its_stored_form() {
+        let head = ScheduleHead {
+            timing: Timing::Cron { cron: "0 3 * * *".into(), zone: "UTC".into() },
+            missed: MissedTimes::Skip,
+            task: TaskHead { attempt: 1, id: SKIP_OVERLAP.into(), ..TaskHead::default() },
+            since: 2,
+            last: 3,
+            offset: Some(4),
+            paused: true,
+            retried: CompactId::parse("t-01"),
+            unknown: [("later".into(), 5.into())].into(),
+        };
+        let mut record = ScheduleRecord { head, payload: "payload".into() };
+        record.mark_declared();
+        let json = r#"{
+            "cron":"0 3 * * *","zone":"UTC","missed":"skip",
+            "task":{"attempt":1,"id":"skip-overlap declared"},
+            "since":2,"last":3,"offset":4,"paused":true,"retried":"t-01","later":5
+        }"#;
+        assert_eq!(record.data(), one_line(json) + "\npayload");
+        assert_eq!(read(&one_line(json), 0), record);
+
+        assert_stored(&Timing::Every { every_ms: 500 }, r#"{"every_ms":500}"#);
+        let missed = [MissedTimes::Once, MissedTimes::All, MissedTimes::Skip];
+        assert_stored(&missed, r#"["once","all","skip"]"#);
     }
 }

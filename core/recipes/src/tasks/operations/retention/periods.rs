@@ -93,3 +93,15 @@ impl Periods {
         Ok(has_warned)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::assert_stored;
+
+    #[test]
+    fn periods_keep_their_stored_form() {
+        let periods = Periods { keep_results_ms: Some(1), keep_dead_ms: Some(2) };
+        assert_stored(&periods, r#"{"keep_results_ms":1,"keep_dead_ms":2}"#);
+    }
+}

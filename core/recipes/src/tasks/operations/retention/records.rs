@@ -327,3 +327,20 @@ impl RetentionSweep {
 fn batch_window(client: &Client) -> usize {
     (window(client, 4 * usize::from(BATCH_LEN)) / 4).max(1)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::stored_form::read;
+
+    #[test]
+    fn partial_header_reads_the_stored_form() {
+        let json = r#"{
+            "task":{"id":"submission","key":"order-17","keep":1,"follows":"t-01","submitted":2}
+        }"#;
+        let head = read::<RecordHead>(json).task.expect("the task of a dead letter");
+        assert_eq!((&*head.id, &*head.key), ("submission", "order-17"));
+        assert_eq!((head.keep, head.submitted), (1, 2));
+        assert_eq!(head.follows, CompactId::parse("t-01"));
+    }
+}
