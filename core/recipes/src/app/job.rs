@@ -198,7 +198,7 @@ fn info<'a>(app: &'a App, id: &'a TaskId) -> BoxFuture<'a, Result<Option<JobInfo
         let state = standing.state();
         let attempts = standing.attempts(&found);
         let report = if state == JobState::Running { queue.last_progress(id).await? } else { None };
-        let last = found.head.history.last.as_ref();
+        let last = found.head.history.last_failure.as_ref();
         Ok(Some(JobInfo {
             name: found.function().to_owned(),
             state,

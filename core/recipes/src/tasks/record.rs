@@ -6,6 +6,8 @@
 //! Programs of different releases share a queue, so a header that is rewritten keeps the fields
 //! that this release does not know. That applies to its top level only. The nested objects
 //! (`backoff`, `limits`, `last`, `last_error_type` and `cancelled`) must not gain fields.
+//!
+//! A stored key never changes. If its field has another name, `serde(rename)` gives the key.
 
 pub(crate) mod aliases;
 pub(crate) mod arguments;
@@ -103,8 +105,8 @@ pub(crate) struct TaskHead {
 pub(crate) struct StoredOptions {
     /// The maximum number of attempts. If it is absent, the limit of the master or the worker
     /// applies.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) max: Option<u32>,
+    #[serde(rename = "max", skip_serializing_if = "Option::is_none")]
+    pub(crate) max_attempts: Option<u32>,
     /// The priority. Higher values are assigned first.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) priority: i32,
@@ -113,7 +115,7 @@ pub(crate) struct StoredOptions {
     pub(crate) needs: Needs,
     /// The limit on the tasks with the same key, which is stored in `needs`.
     #[serde(skip)]
-    pub(crate) limit: Option<Arc<KeyLimit>>,
+    pub(crate) key_limit: Option<Arc<KeyLimit>>,
     /// The links to other tasks, which are stored in `needs`.
     #[serde(skip)]
     pub(crate) links: Links,
@@ -121,22 +123,22 @@ pub(crate) struct StoredOptions {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) key: String,
     /// How long the result is kept in milliseconds, or 0 if the master's retention applies.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) keep: u64,
+    #[serde(rename = "keep", skip_serializing_if = "is_default")]
+    pub(crate) keep_result_ms: u64,
     /// The delay between a failed attempt and the next one.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) backoff: TaskBackoff,
     /// The largest fraction by which each delay of `backoff` is shortened at random.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) jitter: f64,
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) limits: Limits,
+    #[serde(rename = "jitter", skip_serializing_if = "is_default")]
+    pub(crate) backoff_jitter: f64,
+    #[serde(rename = "limits", skip_serializing_if = "is_default")]
+    pub(crate) timeouts: Timeouts,
     #[serde(skip_serializing_if = "Metadata::is_empty")]
     pub(crate) metadata: Metadata,
     /// Whether the last attempt may share a supervised process with other tasks. A worker of an
     /// earlier release gives it a process of its own, which is always safe.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) share_last: bool,
+    #[serde(rename = "share_last", skip_serializing_if = "is_default")]
+    pub(crate) share_last_attempt: bool,
     /// For a task that `on_failure` has submitted, the type of the other task's exception.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) failure_type: Option<String>,
@@ -149,8 +151,8 @@ pub(crate) struct StoredOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) debounced: Option<bool>,
     /// The key by which tasks of one priority take turns.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub(crate) fair: String,
+    #[serde(rename = "fair", skip_serializing_if = "String::is_empty")]
+    pub(crate) fairness_key: String,
 }
 
 /// The state that decides when and where a task runs next, and how its assignment counts.
@@ -161,24 +163,25 @@ pub(crate) struct Scheduling {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) turn: u32,
     /// The earliest time at which the task can be assigned, in milliseconds since the Unix epoch.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) not_before: i64,
-    /// The relative delay behind `not_before`, in milliseconds. It is 0 if `not_before` was given
-    /// as an absolute time. This delay caps the task's wait in case the servers' clock is set back.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) delay: u64,
+    #[serde(rename = "not_before", skip_serializing_if = "is_default")]
+    pub(crate) not_before_ms: i64,
+    /// The relative delay behind `not_before_ms`, in milliseconds. It is 0 if `not_before_ms` was
+    /// given as an absolute time. This delay caps the task's wait in case the servers' clock is set
+    /// back.
+    #[serde(rename = "delay", skip_serializing_if = "is_default")]
+    pub(crate) delay_ms: u64,
     /// How long the task had been due in an outbox when it was stored, in milliseconds. This counts
     /// towards the start deadline of its first assignment.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) waited: u64,
+    #[serde(rename = "waited", skip_serializing_if = "is_default")]
+    pub(crate) outbox_wait_ms: u64,
     /// Whether the task has a znode under `progress`, which must be deleted when the task finishes.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) progress: bool,
+    #[serde(rename = "progress", skip_serializing_if = "is_default")]
+    pub(crate) has_progress: bool,
     /// The worker that last declined or failed the task. Only set while the task is waiting.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub(crate) from: String,
+    #[serde(rename = "from", skip_serializing_if = "String::is_empty")]
+    pub(crate) last_worker: String,
     /// The value of `attempt` at the latest assignment, or 0 if no earlier attempt had failed. If
-    /// the two are equal in a waiting task, the worker in `from` declined the task.
+    /// the two are equal in a waiting task, the worker in `last_worker` declined the task.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) assigned_attempt: u32,
     /// Whether a worker has returned the task before its handler ran. That assignment does not
@@ -187,8 +190,8 @@ pub(crate) struct Scheduling {
     pub(crate) unstarted: bool,
     /// How long the next attempt is kept apart from other suspects, in milliseconds. The value is 0
     /// unless the task is a suspect, which is a task that may have crashed a worker.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) apart: u64,
+    #[serde(rename = "apart", skip_serializing_if = "is_default")]
+    pub(crate) keep_apart_ms: u64,
     /// Whether the handler must wait until the worker's start record covers this assignment.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) offer: bool,
@@ -201,8 +204,8 @@ pub(crate) struct Scheduling {
     pub(crate) ended: bool,
     /// Whether the task may have crashed or blocked a supervised process. A worker that supervises
     /// processes gives such a task one to itself.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) alone: bool,
+    #[serde(rename = "alone", skip_serializing_if = "is_default")]
+    pub(crate) needs_own_process: bool,
     /// The cancelled attempt whose handler must return before the task is assigned again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cancelled_run: Option<CancelledRun>,
@@ -217,7 +220,8 @@ pub(crate) struct CancelledRun {
     /// The ID under which the task ran, which a replay can change.
     pub(crate) task: CompactId,
     /// The time of the cancellation, in milliseconds since the Unix epoch.
-    pub(crate) at: i64,
+    #[serde(rename = "at")]
+    pub(crate) at_ms: i64,
 }
 
 impl Scheduling {
@@ -231,17 +235,17 @@ impl Scheduling {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct History {
     /// The time of submission, in milliseconds since the Unix epoch.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) submitted: i64,
-    /// The latest `not_before` of an assigned task, from which its waiting time counts.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) due: i64,
+    #[serde(rename = "submitted", skip_serializing_if = "is_default")]
+    pub(crate) submitted_ms: i64,
+    /// The latest `not_before_ms` of an assigned task, from which its waiting time counts.
+    #[serde(rename = "due", skip_serializing_if = "is_default")]
+    pub(crate) due_ms: i64,
     /// The time of the latest assignment, in milliseconds since the Unix epoch.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) started: i64,
+    #[serde(rename = "started", skip_serializing_if = "is_default")]
+    pub(crate) started_ms: i64,
     /// The failure that ended the previous attempt.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) last: Option<LastFailure>,
+    #[serde(rename = "last", skip_serializing_if = "Option::is_none")]
+    pub(crate) last_failure: Option<LastFailure>,
     /// The type of that failure's exception. [`History::error_type`] reads it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_error_type: Option<LastErrorType>,
@@ -263,33 +267,39 @@ impl TaskHead {
     /// Returns the header of a task that has no deadlines, and otherwise the default options.
     pub(crate) fn without_deadlines() -> TaskHead {
         let mut head = TaskHead::default();
-        head.options.limits = Limits { start: 0, close: 0, beat: 0 };
+        head.options.timeouts =
+            Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 0, heartbeat_ms: 0 };
         head
     }
 
     /// Returns `true` if the task becomes a dead letter when its current attempt fails.
     pub(crate) fn is_last_attempt(&self) -> bool {
-        self.attempt >= self.options.max.unwrap_or(DEFAULT_MAX_ATTEMPTS)
+        self.attempt >= self.options.max_attempts.unwrap_or(DEFAULT_MAX_ATTEMPTS)
     }
 
     /// Returns `true` if this attempt may continue without a session, because nothing can start in
-    /// its place. Without its own `max`, a task gets as many attempts as the master allows.
+    /// its place. Without its own `max_attempts`, a task gets as many attempts as the master
+    /// allows.
     pub(crate) fn may_run_through_outage(&self) -> bool {
-        let StoredOptions { max, limit, exclusive, .. } = &self.options;
-        let is_limited = limit.as_ref().is_some_and(|limit| limit.max_running > 0);
-        max.is_some() && self.is_last_attempt() && !is_limited && !exclusive
+        let StoredOptions { max_attempts, key_limit, exclusive, .. } = &self.options;
+        let is_limited = key_limit.as_ref().is_some_and(|limit| limit.max_running > 0);
+        max_attempts.is_some() && self.is_last_attempt() && !is_limited && !exclusive
     }
 
     /// Returns the keys whose limits the task counts against: its own, and that of its function.
     pub(crate) fn limit_keys(&self) -> LimitKeys {
         let function = Some(self.options.needs.function()).filter(|name| !name.is_empty());
-        [self.options.limit.as_ref().map(|limit| limit.key.clone()), function.map(function_ability)]
+        [
+            self.options.key_limit.as_ref().map(|limit| limit.key.clone()),
+            function.map(function_ability),
+        ]
     }
 
     /// Returns the delay after the current attempt in milliseconds. `seed` determines the jitter.
     pub(crate) fn retry_delay_ms(&self, seed: impl Hash) -> u64 {
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(seed);
-        let fraction = self.options.jitter.clamp(0.0, 1.0) * (hash as f64 / u64::MAX as f64);
+        let fraction =
+            self.options.backoff_jitter.clamp(0.0, 1.0) * (hash as f64 / u64::MAX as f64);
         let delay = self.options.backoff.after(self.attempt);
         delay.saturating_sub((delay as f64 * fraction) as u64)
     }
@@ -331,18 +341,18 @@ pub(crate) fn assignment_version(turn: u32) -> i32 {
     }
 }
 
-/// Returns the header to store in an assignment of the task that is made at time `started`.
-pub(crate) fn assigned_head(head: &TaskHead, started: i64) -> TaskHead {
+/// Returns the header to store in an assignment of the task that is made at `started_ms`.
+pub(crate) fn assigned_head(head: &TaskHead, started_ms: i64) -> TaskHead {
     let mut head = head.clone().unmarked();
     let TaskHead { attempt, scheduling, history, .. } = &mut head;
-    history.due = history.due.max(scheduling.not_before.min(started));
-    history.started = started;
+    history.due_ms = history.due_ms.max(scheduling.not_before_ms.min(started_ms));
+    history.started_ms = started_ms;
     *scheduling = Scheduling {
         turn: scheduling.next_turn(),
-        assigned_attempt: if history.last.is_some() { *attempt } else { 0 },
-        progress: scheduling.progress,
-        apart: scheduling.apart,
-        alone: scheduling.alone,
+        assigned_attempt: if history.last_failure.is_some() { *attempt } else { 0 },
+        has_progress: scheduling.has_progress,
+        keep_apart_ms: scheduling.keep_apart_ms,
+        needs_own_process: scheduling.needs_own_process,
         ..Scheduling::default()
     };
     head
@@ -391,14 +401,16 @@ impl Cause {
 /// The exponential backoff between the attempts of a task, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TaskBackoff {
-    pub(crate) initial: u64,
+    #[serde(rename = "initial")]
+    pub(crate) initial_ms: u64,
     pub(crate) factor: f64,
-    pub(crate) cap: u64,
+    #[serde(rename = "cap")]
+    pub(crate) max_ms: u64,
 }
 
 impl Default for TaskBackoff {
     fn default() -> TaskBackoff {
-        TaskBackoff { initial: 1_000, factor: 2.0, cap: 60_000 }
+        TaskBackoff { initial_ms: 1_000, factor: 2.0, max_ms: 60_000 }
     }
 }
 
@@ -406,9 +418,9 @@ impl TaskBackoff {
     /// Returns the delay in milliseconds after the given attempt. Attempts are numbered from 1.
     pub(crate) fn after(&self, attempt: u32) -> u64 {
         let exponent = i32::try_from(attempt.saturating_sub(1)).unwrap_or(i32::MAX);
-        let wait = self.initial as f64 * self.factor.powi(exponent);
+        let wait = self.initial_ms as f64 * self.factor.powi(exponent);
         // The cast saturates on overflow and converts NaN to 0.
-        (wait as u64).min(self.cap)
+        (wait as u64).min(self.max_ms)
     }
 }
 
@@ -419,34 +431,42 @@ impl TaskBackoff {
 /// no limit.
 pub const DEFAULT_START_TO_CLOSE_MS: u64 = 30 * 60 * 1_000;
 
-/// The deadlines of one attempt in milliseconds, where 0 means no limit.
+/// The timeouts of one attempt in milliseconds, where 0 means no limit.
 ///
 /// The master enforces them. Without a master, the claiming workers do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Limits {
+pub(crate) struct Timeouts {
     /// The maximum time from when the task is due until it is assigned.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) start: u64,
+    #[serde(rename = "start", default, skip_serializing_if = "is_default")]
+    pub(crate) schedule_to_start_ms: u64,
     /// The maximum time from the start of the attempt until its end.
-    #[serde(default = "default_close", skip_serializing_if = "is_default_close")]
-    pub(crate) close: u64,
+    #[serde(
+        rename = "close",
+        default = "default_start_to_close",
+        skip_serializing_if = "is_default_start_to_close"
+    )]
+    pub(crate) start_to_close_ms: u64,
     /// The maximum time between two progress reports.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) beat: u64,
+    #[serde(rename = "beat", default, skip_serializing_if = "is_default")]
+    pub(crate) heartbeat_ms: u64,
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits { start: 0, close: DEFAULT_START_TO_CLOSE_MS, beat: 0 }
+impl Default for Timeouts {
+    fn default() -> Timeouts {
+        Timeouts {
+            schedule_to_start_ms: 0,
+            start_to_close_ms: DEFAULT_START_TO_CLOSE_MS,
+            heartbeat_ms: 0,
+        }
     }
 }
 
-fn default_close() -> u64 {
+fn default_start_to_close() -> u64 {
     DEFAULT_START_TO_CLOSE_MS
 }
 
-fn is_default_close(close: &u64) -> bool {
-    *close == DEFAULT_START_TO_CLOSE_MS
+fn is_default_start_to_close(timeout_ms: &u64) -> bool {
+    *timeout_ms == DEFAULT_START_TO_CLOSE_MS
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -466,18 +486,18 @@ pub(crate) struct ResultHead {
     pub(crate) token: i64,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) key: String,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) submitted: i64,
+    #[serde(rename = "submitted", default, skip_serializing_if = "is_default")]
+    pub(crate) submitted_ms: i64,
     /// The time at which the task's last delay ended, or 0 if it had none.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) due: i64,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) started: i64,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) ended: i64,
-    /// See [`StoredOptions::keep`].
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) keep: u64,
+    #[serde(rename = "due", default, skip_serializing_if = "is_default")]
+    pub(crate) due_ms: i64,
+    #[serde(rename = "started", default, skip_serializing_if = "is_default")]
+    pub(crate) started_ms: i64,
+    #[serde(rename = "ended", default, skip_serializing_if = "is_default")]
+    pub(crate) ended_ms: i64,
+    /// See [`StoredOptions::keep_result_ms`].
+    #[serde(rename = "keep", default, skip_serializing_if = "is_default")]
+    pub(crate) keep_result_ms: u64,
     /// The name of the task's function. Empty if the task is unnamed or an earlier release ran it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) name: String,
@@ -511,10 +531,10 @@ pub(crate) struct DeadHead {
     /// Identifies the writer of this dead letter. The value is either the czxid of an assignment or
     /// the ID of a cancellation. After a lost reply, a client uses the value to recognize its own
     /// dead letter.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) by: String,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) ended: i64,
+    #[serde(rename = "by", default, skip_serializing_if = "String::is_empty")]
+    pub(crate) writer_id: String,
+    #[serde(rename = "ended", default, skip_serializing_if = "is_default")]
+    pub(crate) ended_ms: i64,
     /// The original task header, which a replay needs. Absent if the task record was invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) task: Option<Box<TaskHead>>,
@@ -537,7 +557,8 @@ pub(crate) struct ProgressHead {
     pub(crate) attempt: u32,
     pub(crate) worker: String,
     /// The time of the report, in milliseconds since the Unix epoch.
-    pub(crate) at: i64,
+    #[serde(rename = "at")]
+    pub(crate) at_ms: i64,
 }
 
 /// The header of an idempotence key's znode. It holds the submission ID, and also the task ID once
@@ -576,12 +597,13 @@ pub(crate) struct WorkerHead {
     pub(crate) runs_ordinary: bool,
     /// Whether the worker ends an assignment that has a [`Mark`]. If it also `isolates`, it alone
     /// enforces the time limits of its tasks.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) marks: bool,
+    #[serde(rename = "marks", default, skip_serializing_if = "is_default")]
+    pub(crate) handles_marks: bool,
     /// Whether the worker can run tasks that have links to other tasks.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) links: bool,
-    /// The highest version of links that the worker can run. Release 4478510d sets only `links`.
+    #[serde(rename = "links", default, skip_serializing_if = "is_default")]
+    pub(crate) runs_links: bool,
+    /// The highest version of links that the worker can run. Release 4478510d sets only
+    /// `runs_links`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) links_version: u32,
     /// Whether the worker runs each suspect in a process of its own. The master then does not keep
@@ -589,15 +611,15 @@ pub(crate) struct WorkerHead {
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) isolates: bool,
     /// The room for tasks that need a process of their own, if the worker's other tasks share one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) exclusive: Option<ExclusiveSlots>,
+    #[serde(rename = "exclusive", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) exclusive_slots: Option<ExclusiveSlots>,
     /// Whether a worker that claims its own tasks fails most of its attempts. Other workers then do
     /// not leave their tasks to it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) failing: bool,
     /// The limit keys of each handler that is still running although its task has been revoked.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) lingering: Vec<String>,
+    #[serde(rename = "lingering", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lingering_keys: Vec<String>,
     /// The task of each such handler, whether or not it has a limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering_tasks: Vec<CompactId>,
@@ -664,9 +686,9 @@ mod tests {
     #[test]
     fn record_body_round_trips_unchanged() {
         let mut head = TaskHead { attempt: 2, id: "a\nb".into(), ..TaskHead::default() };
-        head.options.max = Some(3);
+        head.options.max_attempts = Some(3);
         head.scheduling.turn = 4;
-        head.history.due = 5;
+        head.history.due_ms = 5;
         for body in [&b""[..], b"\n", b"{}\n\0\xff"] {
             let (decoded, rest) = decode::<TaskHead>(&encode(&head, body)).expect("valid record");
             assert_eq!((decoded, rest.as_ref()), (head.clone(), body));
@@ -685,8 +707,11 @@ mod tests {
     fn records_from_earlier_releases_decode() {
         let old = Bytes::from_static(b"{\"attempt\":1,\"id\":\"x\",\"max\":3}\npayload");
         let (head, body) = decode::<TaskHead>(&old).expect("valid record");
-        assert_eq!((head.attempt, head.options.max, head.options.priority), (1, Some(3), 0));
-        assert_eq!(head.options.limits, Limits::default());
+        assert_eq!(
+            (head.attempt, head.options.max_attempts, head.options.priority),
+            (1, Some(3), 0)
+        );
+        assert_eq!(head.options.timeouts, Timeouts::default());
         assert_eq!((head.options.backoff, &body[..]), (TaskBackoff::default(), &b"payload"[..]));
         // A task with default options is still encoded as it was in earlier releases.
         let plain = TaskHead { attempt: 1, id: "x".into(), ..TaskHead::default() };
@@ -714,9 +739,9 @@ mod tests {
     fn backoff_grows_up_to_its_cap() {
         let waits = |backoff: TaskBackoff| [1, 2, 3, 7, u32::MAX].map(|n| backoff.after(n));
         assert_eq!(waits(TaskBackoff::default()), [1_000, 2_000, 4_000, 60_000, 60_000]);
-        let steady = TaskBackoff { initial: 50, factor: 1.0, cap: 60_000 };
+        let steady = TaskBackoff { initial_ms: 50, factor: 1.0, max_ms: 60_000 };
         assert_eq!(waits(steady), [50; 5]);
-        assert_eq!(waits(TaskBackoff { initial: 0, ..steady }), [0; 5]);
+        assert_eq!(waits(TaskBackoff { initial_ms: 0, ..steady }), [0; 5]);
     }
 
     #[test]

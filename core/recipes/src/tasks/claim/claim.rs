@@ -88,7 +88,7 @@ async fn enforce_deadlines(
 ) {
     let task = &held_task.task;
     let mut deadlines = Deadlines::default();
-    let limits = held_task.head.options.limits.into();
+    let limits = held_task.head.options.timeouts.into();
     deadlines.start(task, &held_task.worker, limits, Duration::ZERO, Instant::now());
     while let Some(at) = deadlines.next_timer() {
         tokio::select! {
@@ -182,7 +182,7 @@ impl Claim {
     /// The task's time limits run during that delay. If the work cannot begin in time, call
     /// [`Claim::leave`], so that the task does not lose an attempt.
     pub fn delivery_timeout(&self) -> Duration {
-        delivery_timeout(self.held_task.head.options.limits)
+        delivery_timeout(self.held_task.head.options.timeouts)
     }
 
     /// Returns `true` if the worker may continue to work on the task.
@@ -206,7 +206,7 @@ impl Claim {
         let is_stopped = matches!(settlement, Settlement::Returned | Settlement::Declined)
             && self.has_lapsed.load(Ordering::Acquire)
             && self.delivered.load(Ordering::Acquire);
-        if !is_stopped || self.held_task.head.options.max != Some(1) {
+        if !is_stopped || self.held_task.head.options.max_attempts != Some(1) {
             return settlement;
         }
         let reason = "stopped during an outage, and not started again because max_attempts is 1";

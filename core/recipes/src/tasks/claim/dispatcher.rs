@@ -527,7 +527,7 @@ impl Dispatcher {
     }
 
     fn warn_once_of_limit(&mut self, ready: &Ready) {
-        if !self.has_warned_of_limit && ready.head.options.limit.is_some() {
+        if !self.has_warned_of_limit && ready.head.options.key_limit.is_some() {
             self.has_warned_of_limit = true;
             tracing::warn!(
                 task = %ready.task,

@@ -37,8 +37,8 @@ pub struct TaskProgress {
 impl TaskProgress {
     /// Decodes a progress znode. Returns `None` if it does not contain a valid record.
     fn decode(task: &TaskId, record: &Bytes) -> Option<TaskProgress> {
-        let (ProgressHead { attempt, worker, at }, data) = decode(record).ok()?;
-        Some(TaskProgress { task: task.clone(), attempt, worker, at_ms: at, data })
+        let (ProgressHead { attempt, worker, at_ms }, data) = decode(record).ok()?;
+        Some(TaskProgress { task: task.clone(), attempt, worker, at_ms, data })
     }
 }
 

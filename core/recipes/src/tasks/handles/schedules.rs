@@ -178,11 +178,11 @@ impl Schedules {
         let path = self.path(name)?;
         self.update(name, |before| {
             let mut record = existing(name, &path, before)?;
-            if record.head.paused == paused {
+            if record.head.is_paused == paused {
                 return Ok(None);
             }
-            record.head.paused = paused;
-            record.head.since = 0;
+            record.head.is_paused = paused;
+            record.head.since_ms = 0;
             Ok(Some(record))
         })
         .await

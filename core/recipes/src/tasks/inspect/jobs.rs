@@ -66,10 +66,10 @@ impl JobView {
         let due_ms = found.due_ms().unwrap_or(0);
         let inputs = found.dependencies().iter().map(|input| input.expand().to_string()).collect();
         let FoundTask { id, head, worker, payload, ended_ms, .. } = found;
-        let cause = head.history.last.as_ref().map(|last| last.cause);
+        let cause = head.history.last_failure.as_ref().map(|last| last.cause);
         let error_type = head.history.error_type().to_owned();
         let (reason, trace) =
-            head.history.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
+            head.history.last_failure.map(|last| (last.reason, last.trace)).unwrap_or_default();
         JobView {
             payload: payload.and_then(|(data, bytes)| (data.len() == bytes).then_some(data)),
             id: id.to_string(),
@@ -78,9 +78,9 @@ impl JobView {
             inputs,
             attempts,
             worker,
-            submitted_ms: head.history.submitted,
+            submitted_ms: head.history.submitted_ms,
             due_ms,
-            started_ms: if attempts > 0 { head.history.started } else { 0 },
+            started_ms: if attempts > 0 { head.history.started_ms } else { 0 },
             finished_ms: ended_ms.unwrap_or(0),
             cause,
             reason,

@@ -50,15 +50,15 @@ impl KeyedTask {
         let FoundTask { place, head, worker, payload, result, ended_ms, .. } = found;
         let place = if standing.state() == JobState::Waiting { TaskState::Waiting } else { place };
         let (reason, trace) =
-            head.history.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
+            head.history.last_failure.map(|last| (last.reason, last.trace)).unwrap_or_default();
         KeyedTask {
             data: result.or(payload.map(|(data, _)| data)).unwrap_or_default(),
             state: place.as_str(),
             name,
             attempts,
             worker,
-            submitted_ms: head.history.submitted,
-            started_ms: head.history.started,
+            submitted_ms: head.history.submitted_ms,
+            started_ms: head.history.started_ms,
             ended_ms: ended_ms.unwrap_or_default(),
             reason,
             trace,

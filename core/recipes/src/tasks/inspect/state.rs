@@ -174,7 +174,7 @@ impl Inspector<'_> {
             }
         }
         for worker in &workforce.workers {
-            for key in &worker.head.lingering {
+            for key in &worker.head.lingering_keys {
                 running.entry(key.clone()).or_default().add_running(&worker.id, true);
             }
         }

@@ -93,16 +93,16 @@ impl Inspector<'_> {
             path: found.path(&self.layout),
             trace: head
                 .history
-                .last
+                .last_failure
                 .as_ref()
                 .map(|last| shorten(&last.trace, FULL))
                 .unwrap_or_default(),
             failed_on: labels(head.history.failed_on.iter().map(String::as_str)),
             needs: labels(head.options.needs.abilities()),
-            limit: head.options.limit.as_ref().map(ToString::to_string),
-            schedule_to_start_ms: head.options.limits.start,
-            start_to_close_ms: head.options.limits.close,
-            heartbeat_ms: head.options.limits.beat,
+            limit: head.options.key_limit.as_ref().map(ToString::to_string),
+            schedule_to_start_ms: head.options.timeouts.schedule_to_start_ms,
+            start_to_close_ms: head.options.timeouts.start_to_close_ms,
+            heartbeat_ms: head.options.timeouts.heartbeat_ms,
             metadata: shown_metadata(&head.options.metadata),
             relations: self.relations(&found),
         })
@@ -125,15 +125,15 @@ impl Inspector<'_> {
             function: label(found.function()),
             key: label(&head.options.key),
             attempt: head.attempt,
-            max_attempts: head.options.max.filter(|max| *max != UNLIMITED_ATTEMPTS),
+            max_attempts: head.options.max_attempts.filter(|max| *max != UNLIMITED_ATTEMPTS),
             priority: found.result.is_none().then_some(head.options.priority),
             worker: label(&found.worker),
-            submitted_ms: head.history.submitted,
+            submitted_ms: head.history.submitted_ms,
             due_ms: found.due_ms(),
-            started_ms: head.history.started,
+            started_ms: head.history.started_ms,
             ended_ms: found.ended_ms,
             wait: self.wait_reason(found, context),
-            failure: head.history.last.as_ref().map(|last| FailureView {
+            failure: head.history.last_failure.as_ref().map(|last| FailureView {
                 cause: last.cause,
                 reason: shorten(&last.reason, max_bytes),
             }),
@@ -141,7 +141,7 @@ impl Inspector<'_> {
                 .map(|(prefix, bytes)| Excerpt::of_prefix(&prefix, bytes, max_bytes)),
             result: found.result.as_ref().map(excerpt),
             progress: progress.as_ref().map(|(_, data)| excerpt(data)),
-            progress_ms: progress.map(|(report, _)| report.at),
+            progress_ms: progress.map(|(report, _)| report.at_ms),
         }
     }
 

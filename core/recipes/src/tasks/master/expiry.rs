@@ -326,7 +326,7 @@ impl<'a> Sweeper<'a> {
 
     /// Returns the time at which a record expires, or `None` if it never does.
     fn expiry_ms(&self, record: &Record) -> Option<i64> {
-        let own = record.head.as_ref().map(|head| head.keep).filter(|ms| *ms > 0);
+        let own = record.head.as_ref().map(|head| head.keep_result_ms).filter(|ms| *ms > 0);
         let age =
             own.map(Duration::from_millis).or(self.policy.age).filter(|age| *age < FOREVER)?;
         Some(record.stat.ctime.saturating_add(millis(age)))

@@ -134,9 +134,9 @@ impl Graph {
             // The task's waiting time and its start deadline count from the last input.
             let waited = now.since(*ready_at).min(ready.waited);
             let due_ms =
-                ready.head.history.submitted.max(ready.due_time.map_or(0, |due| due.at_ms));
+                ready.head.history.submitted_ms.max(ready.due_time.map_or(0, |due| due.at_ms));
             let due_ms = due_ms.saturating_add_unsigned(millis(ready.waited - waited));
-            ready.head.history.due = ready.head.history.due.max(due_ms);
+            ready.head.history.due_ms = ready.head.history.due_ms.max(due_ms);
             ready.age = ready.age.min(now.since(*ready_at));
             ready.waited = waited;
         }

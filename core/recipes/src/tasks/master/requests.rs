@@ -257,7 +257,9 @@ impl<'a> Requests<'a> {
         // `assigned_head` clears the kind of assignment, which the scheduler has just chosen.
         head.scheduling.offer = ready.head.scheduling.offer;
         head.scheduling.ordinary = ready.head.scheduling.ordinary;
-        if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt) && head.options.max == Some(1) {
+        if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt)
+            && head.options.max_attempts == Some(1)
+        {
             head.scheduling.offer = head.scheduling.turn > 1;
             head.scheduling.ordinary = true;
         }
@@ -496,12 +498,12 @@ impl<'a> Requests<'a> {
 
 /// Applies the master's rules to a task that it has just read.
 pub(super) fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32) {
-    ready.limit.clone_from(&ready.head.options.limit);
-    ready.head.options.max.get_or_insert(max_attempts);
+    ready.limit.clone_from(&ready.head.options.key_limit);
+    ready.head.options.max_attempts.get_or_insert(max_attempts);
     ready.head.scheduling.turn =
         ready.head.scheduling.turn.max(is_planted(client, Failpoint::IgnoreInputs).into());
     if is_planted(client, Failpoint::RetryTogether) {
-        ready.head.scheduling.apart = 0;
+        ready.head.scheduling.keep_apart_ms = 0;
     }
     ready.delay_if_returned();
 }

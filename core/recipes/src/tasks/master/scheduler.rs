@@ -212,7 +212,7 @@ impl Scheduler {
     fn track(&mut self, worker: &str, task: &TaskId, terms: &AssignmentTerms, age: Duration) {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
         state.occupy(task, terms, self.now);
-        let limits = TimeLimits::new(terms.limits, terms.turn, state.isolates());
+        let limits = TimeLimits::new(terms.timeouts, terms.turn, state.isolates());
         // An assignment can reach a worker of an earlier release that has just taken over the ID.
         let records_starts = state.head.as_ref().is_none_or(|head| head.records_starts);
         if terms.is_ordinary && records_starts {
@@ -482,7 +482,7 @@ impl Scheduler {
         state.reads = state.reads.saturating_sub(1);
         let Some(head) = head else { return };
         self.workers.has_shared_prefetch = false;
-        self.limiter.set_lingering(worker, &head.lingering);
+        self.limiter.set_lingering(worker, &head.lingering_keys);
         let before = state.head.as_ref().map(|before| &before.abilities);
         self.has_service_changed |= before != Some(&head.abilities);
         if state.head.replace(head).is_none() {
@@ -497,7 +497,7 @@ impl Scheduler {
             && self.backlog.is_new_arrival(task, generation)
         {
             if head.has_just_failed() {
-                self.on_attempt_failed(&head.scheduling.from);
+                self.on_attempt_failed(&head.scheduling.last_worker);
             } else if head.scheduling.unstarted {
                 self.on_withdrawn(task);
             }

@@ -243,10 +243,10 @@ impl<'a> Submitter<'a> {
     /// Writes the schedule and submits the task for its last due time.
     async fn submit(&self, name: &str, record: &ScheduleRecord, version: i32) -> Result<(), Error> {
         let ScheduleRecord { head, payload } = record;
-        let id = submission_id(name, head.last);
+        let id = submission_id(name, head.last_ms);
         let submitted = now(self.client);
         let mut task = TaskHead { id, ..head.task.clone() };
-        task.history.submitted = submitted;
+        task.history.submitted_ms = submitted;
         task.options.exclusive |= record.overlap() == Overlap::Skip;
         let task = [(task, payload.clone())];
         self.admission

@@ -143,7 +143,7 @@ impl WaitingRecord {
         held_task.destination_ops(
             creator,
             &Settlement::Done(result),
-            head.scheduling.progress,
+            head.scheduling.has_progress,
             now_ms,
         )
     }

@@ -15,7 +15,7 @@ use crate::tasks::model::offers::{Downloads, MAX_PREFETCHED_PAYLOAD};
 use crate::tasks::model::placement::{Objection, Throttle, acceptable, preferred};
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::links::Links;
-use crate::tasks::record::{Limits, TaskHead, TaskId, WorkerHead};
+use crate::tasks::record::{TaskHead, TaskId, Timeouts, WorkerHead};
 
 /// The longest time for which a retry waits for a busy worker that has not failed the task.
 pub(crate) const RETRY_PATIENCE: Duration = Duration::from_secs(30);
@@ -27,7 +27,7 @@ const MAX_PREFETCHED: u64 = 1_024;
 /// The parts of an assignment's header that the master needs while a worker holds the task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AssignmentTerms {
-    pub(crate) limits: Limits,
+    pub(crate) timeouts: Timeouts,
     /// The number that distinguishes this assignment from the task's others.
     pub(crate) turn: u32,
     /// The task's generation in the backlog, or 0 if this scheduler did not assign the task.
@@ -43,9 +43,9 @@ pub(crate) struct AssignmentTerms {
 
 impl From<&TaskHead> for AssignmentTerms {
     fn from(head: &TaskHead) -> AssignmentTerms {
-        let key_limit = head.options.limit.clone();
+        let key_limit = head.options.key_limit.clone();
         AssignmentTerms {
-            limits: head.options.limits,
+            timeouts: head.options.timeouts,
             turn: head.scheduling.turn,
             generation: 0,
             is_offer: head.scheduling.offer,
@@ -77,7 +77,7 @@ pub(crate) struct WorkerState {
     pub(crate) assigned: FxHashSet<TaskId>,
     /// The function of each pending and assigned task, in case it gets a limit.
     pub(super) functions: FxHashMap<TaskId, SmolStr>,
-    /// The pending and assigned tasks that count against [`WorkerHead::exclusive`].
+    /// The pending and assigned tasks that count against [`WorkerHead::exclusive_slots`].
     pub(super) exclusive: FxHashSet<TaskId>,
     pub(crate) downloads: Downloads,
     pub(crate) suspects: Suspects,
@@ -110,7 +110,7 @@ impl WorkerState {
 
     /// Returns the limit on the tasks with a process of their own, if it applies to such a task.
     fn exclusive_capacity(&self, function: &str, needs_own_process: bool) -> Option<usize> {
-        let slots = self.head.as_ref()?.exclusive.as_ref()?;
+        let slots = self.head.as_ref()?.exclusive_slots.as_ref()?;
         (needs_own_process || slots.functions.contains(function)).then_some(slots.capacity as usize)
     }
 
@@ -255,7 +255,7 @@ impl Workers {
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
 
         // A task that avoids no worker only needs to know whether a full one is healthy.
-        let needs_all = lane.is_retry() || !ready.head.scheduling.from.is_empty();
+        let needs_all = lane.is_retry() || !ready.head.scheduling.last_worker.is_empty();
         let healthy = capable.clone().find(|(_, state)| !state.throttle.is_failing(now));
         let full = healthy.filter(|(_, state)| !needs_all && !state.has_room());
         let capable = capable.filter(|(_, state)| needs_all || state.has_room());

@@ -96,7 +96,7 @@ impl MemoryQueue {
     ) -> SubmittedTask {
         let NewTask { mut head, payload, policy } = new;
         let key = Some(head.options.key.clone()).filter(|key| !key.is_empty());
-        head.history.submitted = self.now_ms;
+        head.history.submitted_ms = self.now_ms;
         let holder = key.as_ref().and_then(|key| self.holder(key)).cloned();
         let task = match holder.map(|task| (policy.decide(self.stage_of(&task)), task)) {
             Some((KeyDecision::Keep, task)) => return SubmittedTask::found(task),

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::tasks::model::offers::OFFER_TIMEOUT;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Limits, TaskId};
+use crate::tasks::record::{TaskId, Timeouts};
 
 /// The time after which the master withdraws an offer. It gives a worker whose runtime still works
 /// the chance to return the offer itself.
@@ -55,7 +55,7 @@ pub(crate) struct Overdue {
 /// The time limits of one assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeLimits {
-    limits: Limits,
+    timeouts: Timeouts,
     /// The time that is added to each of the limits.
     slack: Duration,
     /// The number that distinguishes this assignment from the task's others.
@@ -65,19 +65,19 @@ pub(crate) struct TimeLimits {
 impl TimeLimits {
     /// Returns the limits of assignment number `turn`. `is_supervised` means that the worker
     /// enforces them itself.
-    pub(crate) fn new(limits: Limits, turn: u32, is_supervised: bool) -> TimeLimits {
+    pub(crate) fn new(timeouts: Timeouts, turn: u32, is_supervised: bool) -> TimeLimits {
         let slack = if is_supervised { SUPERVISOR_SLACK } else { Duration::ZERO };
-        TimeLimits { limits, slack, turn }
+        TimeLimits { timeouts, slack, turn }
     }
 
     fn next_beat(&self, now: Instant) -> Option<Instant> {
-        after(now + self.slack, self.limits.beat)
+        after(now + self.slack, self.timeouts.heartbeat_ms)
     }
 }
 
-impl From<Limits> for TimeLimits {
-    fn from(limits: Limits) -> TimeLimits {
-        TimeLimits::new(limits, 0, false)
+impl From<Timeouts> for TimeLimits {
+    fn from(timeouts: Timeouts) -> TimeLimits {
+        TimeLimits::new(timeouts, 0, false)
     }
 }
 
@@ -180,7 +180,7 @@ impl Deadlines {
         age: Duration,
         now: Instant,
     ) {
-        if limits.limits.close > 0 || limits.limits.beat > 0 {
+        if limits.timeouts.start_to_close_ms > 0 || limits.timeouts.heartbeat_ms > 0 {
             let stage = Stage::Offered { check_at: now + WITHDRAWAL_DELAY, withdraw_at: None, age };
             self.track_unstarted(task, worker, limits, stage);
         }
@@ -188,8 +188,8 @@ impl Deadlines {
 
     fn track_unstarted(&mut self, task: &TaskId, worker: &str, limits: TimeLimits, stage: Stage) {
         self.insert(task, Tracked { worker: worker.to_owned(), limits, reported: None, stage });
-        let Limits { close, beat, .. } = limits.limits;
-        if [close, beat].iter().any(|ms| (1..LONG_LIMIT_MS).contains(ms)) {
+        let Timeouts { start_to_close_ms, heartbeat_ms, .. } = limits.timeouts;
+        if [start_to_close_ms, heartbeat_ms].iter().any(|ms| (1..LONG_LIMIT_MS).contains(ms)) {
             self.watch(task, worker);
         }
     }
@@ -211,7 +211,7 @@ impl Deadlines {
         age: Duration,
         now: Instant,
     ) {
-        let close = limits.limits.close;
+        let close = limits.timeouts.start_to_close_ms;
         let remaining = Duration::from_millis(close).saturating_sub(age);
         let close = (now + limits.slack).checked_add(remaining).filter(|_| close > 0);
         let stage = Stage::Running { close, beat: limits.next_beat(now), missed_heartbeat: false };
@@ -333,11 +333,11 @@ impl Deadlines {
                     *missed_heartbeat = close.is_none_or(|close| close > now);
                     let reason = if *missed_heartbeat {
                         *beat = retry_at;
-                        format!("no sign of progress for {} ms", limits.limits.beat)
+                        format!("no sign of progress for {} ms", limits.timeouts.heartbeat_ms)
                     } else {
                         *close = retry_at;
                         *beat = None;
-                        format!("not done within {} ms", limits.limits.close)
+                        format!("not done within {} ms", limits.timeouts.start_to_close_ms)
                     };
                     overdue.push(Overdue { task: task.clone(), worker: worker.clone(), reason });
                 }
@@ -428,7 +428,8 @@ mod tests {
     fn progress_extends_only_the_heartbeat_deadline() {
         let mut deadlines = Deadlines::default();
         let start = Instant::now();
-        let limits = Limits { start: 0, close: 3_000, beat: 1_000 };
+        let limits =
+            Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 3_000, heartbeat_ms: 1_000 };
         deadlines.start(&task(1), "w", limits.into(), Duration::ZERO, start);
         assert_eq!(deadlines.next_timer(), Some(start + SECOND));
         for step in 1..=3 {
@@ -451,11 +452,12 @@ mod tests {
     fn missed_heartbeat_is_reported_only_for_tracked_tasks() {
         let mut deadlines = Deadlines::default();
         let start = Instant::now();
-        let limits = Limits { start: 0, close: 0, beat: 1_000 };
+        let limits =
+            Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 0, heartbeat_ms: 1_000 };
         for n in 1..=2 {
             deadlines.start(&task(n), "w", limits.into(), Duration::ZERO, start);
         }
-        let unlimited = Limits { beat: 0, ..limits };
+        let unlimited = Timeouts { heartbeat_ms: 0, ..limits };
         deadlines.start(&task(3), "w", unlimited.into(), Duration::ZERO, start);
         deadlines.remove(&task(1));
         let overdue = deadlines.tick(start + SECOND);
@@ -467,8 +469,8 @@ mod tests {
     fn start_of_an_offer_with_a_long_limit_is_only_read_once_it_is_overdue() {
         let mut deadlines = Deadlines::default();
         let start = Instant::now();
-        for (n, close) in [(1, LONG_LIMIT_MS - 1), (2, LONG_LIMIT_MS)] {
-            let limits = Limits { start: 0, close, beat: 0 };
+        for (n, start_to_close_ms) in [(1, LONG_LIMIT_MS - 1), (2, LONG_LIMIT_MS)] {
+            let limits = Timeouts { schedule_to_start_ms: 0, start_to_close_ms, heartbeat_ms: 0 };
             deadlines.offer(
                 &task(n),
                 "w",
@@ -489,11 +491,11 @@ mod tests {
     fn ordinary_assignment_is_never_overdue_before_its_start_is_recorded() {
         let mut deadlines = Deadlines::default();
         let mut now = Instant::now();
-        deadlines.await_start(&task(1), "w", Limits::default().into(), Duration::ZERO, now);
-        for (through, started) in [(0, vec![]), (0, vec![]), (7, vec![task(1)])] {
+        deadlines.await_start(&task(1), "w", Timeouts::default().into(), Duration::ZERO, now);
+        for (through_czxid, started) in [(0, vec![]), (0, vec![]), (7, vec![task(1)])] {
             now += WITHDRAWAL_DELAY;
             assert_eq!((deadlines.tick(now), deadlines.next_reads().len()), (vec![], 1));
-            let record = StartRecord { through, ..StartRecord::default() };
+            let record = StartRecord { through_czxid, ..StartRecord::default() };
             let found = FoundStarts { record, czxids: vec![(task(1), 7)] };
             assert_eq!(deadlines.finish_read("w", Some(found), now), (started, vec![]));
         }
@@ -502,8 +504,13 @@ mod tests {
     #[test]
     fn reconnect_continues_the_timers_of_the_same_assignment() {
         let start = Instant::now();
-        let limits =
-            |turn| TimeLimits::new(Limits { start: 0, close: 9_000, beat: 4_000 }, turn, false);
+        let limits = |turn| {
+            TimeLimits::new(
+                Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 9_000, heartbeat_ms: 4_000 },
+                turn,
+                false,
+            )
+        };
         let mut earlier = Deadlines::default();
         earlier.start(&task(1), "w", limits(1), Duration::ZERO, start);
         earlier.heartbeat(&task(1), 7, start);
@@ -524,7 +531,8 @@ mod tests {
     fn age_of_an_assignment_shortens_its_deadline() {
         let mut deadlines = Deadlines::default();
         let start = Instant::now();
-        let limits = Limits { start: 0, close: 3_000, beat: 0 };
+        let limits =
+            Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 3_000, heartbeat_ms: 0 };
         deadlines.start(&task(1), "w", limits.into(), 2 * SECOND, start);
         deadlines.start(&task(2), "w", limits.into(), 9 * SECOND, start);
         assert_eq!(deadlines.tick(start).len(), 1);

@@ -44,9 +44,9 @@ impl DueTime {
     /// Returns the due time of a waiting task, or `None` if it has no delay.
     ///
     /// A duration counts from the creation of the task's znode, which the servers timestamp. The
-    /// `not_before` that the writer derived from it is wrong if the writer missed a clock step.
+    /// `not_before_ms` that the writer derived from it is wrong if the writer missed a clock step.
     pub(crate) fn of(head: &TaskHead, stat: &Stat) -> Option<DueTime> {
-        let at_ms = match (head.scheduling.delay, head.scheduling.not_before) {
+        let at_ms = match (head.scheduling.delay_ms, head.scheduling.not_before_ms) {
             (0, 0) => return None,
             (0, not_before) => not_before,
             (delay, _) => stat.ctime.saturating_add_unsigned(delay),
@@ -54,7 +54,7 @@ impl DueTime {
         Some(DueTime {
             at_ms,
             wait: span(stat.mtime, at_ms),
-            is_relative: head.scheduling.delay > 0,
+            is_relative: head.scheduling.delay_ms > 0,
         })
     }
 
@@ -72,11 +72,11 @@ pub(crate) fn end_delay(head: &mut TaskHead, stat: &Stat, now_ms: i64) -> bool {
     if is_due || head.scheduling.cancelled_run.is_some() {
         return false;
     }
-    // The start deadline counts from `not_before`.
-    head.scheduling.not_before = now_ms;
-    head.scheduling.delay = 0;
+    // The start deadline counts from `not_before_ms`.
+    head.scheduling.not_before_ms = now_ms;
+    head.scheduling.delay_ms = 0;
     // The master reads the task again, and must not count its last failure a second time.
-    head.scheduling.from.clear();
+    head.scheduling.last_worker.clear();
     true
 }
 
@@ -198,8 +198,8 @@ mod tests {
     fn due_time(delay: u64, not_before: i64) -> Option<DueTime> {
         let stat = Stat { ctime: CREATED_MS, mtime: CREATED_MS, ..Stat::default() };
         let mut head = TaskHead::default();
-        head.scheduling.delay = delay;
-        head.scheduling.not_before = not_before;
+        head.scheduling.delay_ms = delay;
+        head.scheduling.not_before_ms = not_before;
         DueTime::of(&head, &stat)
     }
 

@@ -15,14 +15,14 @@ impl FoundTask {
     /// from before a retry does not count.
     pub(crate) fn error_name(&self) -> Option<&str> {
         let is_current = self.state() == TaskState::Dead || self.head.attempt > 1;
-        let cause = self.head.history.last.as_ref().filter(|_| is_current)?.cause;
+        let cause = self.head.history.last_failure.as_ref().filter(|_| is_current)?.cause;
         let error_type = self.head.history.error_type();
         Some(if error_type.is_empty() { cause.as_str() } else { error_type })
     }
 
     /// Returns the message of the last failure, or an empty string.
     pub(crate) fn error_message(&self) -> &str {
-        self.head.history.last.as_ref().map_or("", |last| &last.reason)
+        self.head.history.last_failure.as_ref().map_or("", |last| &last.reason)
     }
 }
 

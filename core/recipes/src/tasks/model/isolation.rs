@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::tasks::record::{
-    Cause, DEFAULT_MAX_ATTEMPTS, Limits, TaskHead, TaskId, UNLIMITED_ATTEMPTS,
+    Cause, DEFAULT_MAX_ATTEMPTS, TaskHead, TaskId, Timeouts, UNLIMITED_ATTEMPTS,
 };
 
 /// The longest time for which an isolated attempt waits for a worker to drain, and for which
@@ -35,8 +35,10 @@ const MIN_APART_MS: u64 = 60_000;
 const SHORT_LIMIT_MS: u64 = 15_000;
 
 /// Returns `true` if a crash of the task's worker can look like a missed deadline.
-pub(crate) fn can_hide_crash(limits: Limits) -> bool {
-    [limits.close, limits.beat].iter().any(|limit| (1..=SHORT_LIMIT_MS).contains(limit))
+pub(crate) fn can_hide_crash(timeouts: Timeouts) -> bool {
+    [timeouts.start_to_close_ms, timeouts.heartbeat_ms]
+        .iter()
+        .any(|limit| (1..=SHORT_LIMIT_MS).contains(limit))
 }
 
 /// Returns how long to keep a task apart from other suspects, given the times at which it was
@@ -50,7 +52,7 @@ pub(crate) fn apart_ms(assigned_ms: i64, ended_ms: i64) -> u64 {
 impl TaskHead {
     /// Returns `true` if the task may have crashed a worker, or crashed or blocked a process.
     pub(crate) fn is_suspect(&self) -> bool {
-        self.scheduling.alone || self.scheduling.apart > 0
+        self.scheduling.needs_own_process || self.scheduling.keep_apart_ms > 0
     }
 
     /// Returns `true` if a supervisor must give this attempt a process of its own.
@@ -58,17 +60,17 @@ impl TaskHead {
     /// By default that includes a last attempt, so that a neighbour can neither make the task a
     /// dead letter nor make it start again.
     pub(crate) fn needs_own_process(&self) -> bool {
-        self.is_suspect() || (self.is_last_attempt() && !self.options.share_last)
+        self.is_suspect() || (self.is_last_attempt() && !self.options.share_last_attempt)
     }
 
     /// Returns `true` if this attempt of a suspect must run by itself. Without that, a harmless
     /// task with unlimited attempts could share every one of them with the cause of the crashes.
     fn needs_isolation(&self) -> bool {
-        if self.options.max != Some(UNLIMITED_ATTEMPTS) {
+        if self.options.max_attempts != Some(UNLIMITED_ATTEMPTS) {
             return self.is_last_attempt();
         }
         let follows_crash =
-            self.history.last.as_ref().is_some_and(|last| last.cause == Cause::Vanished);
+            self.history.last_failure.as_ref().is_some_and(|last| last.cause == Cause::Vanished);
         follows_crash && self.attempt >= DEFAULT_MAX_ATTEMPTS
     }
 }
@@ -107,8 +109,8 @@ pub(crate) struct Suspicion {
 impl Suspicion {
     /// Returns `None` if the task is not a suspect.
     pub(crate) fn of(head: &TaskHead) -> Option<Suspicion> {
-        let apart = Duration::from_millis(head.scheduling.apart);
-        (head.scheduling.apart > 0)
+        let apart = Duration::from_millis(head.scheduling.keep_apart_ms);
+        (head.scheduling.keep_apart_ms > 0)
             .then(|| Suspicion { apart, is_isolated: head.needs_isolation() })
     }
 }
@@ -154,9 +156,9 @@ mod tests {
 
     fn unlimited_suspect(attempt: u32, cause: Cause) -> TaskHead {
         let mut head = TaskHead { attempt, ..TaskHead::default() };
-        head.options.max = Some(UNLIMITED_ATTEMPTS);
-        head.scheduling.apart = MIN_APART_MS;
-        head.history.last =
+        head.options.max_attempts = Some(UNLIMITED_ATTEMPTS);
+        head.scheduling.keep_apart_ms = MIN_APART_MS;
+        head.history.last_failure =
             Some(LastFailure { cause, reason: String::new(), trace: String::new() });
         head
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use crate::tasks::record::{Limits, TaskHead, TaskId};
+use crate::tasks::record::{TaskHead, TaskId, Timeouts};
 
 /// The time within which the application must start a task that was assigned to its worker.
 ///
@@ -46,8 +46,8 @@ impl TaskHead {
             && !self.is_last_attempt()
             && !self.is_suspect()
             && !is_debounced
-            && self.options.limit.is_none()
-            && delivery_timeout(self.options.limits) == OFFER_TIMEOUT
+            && self.options.key_limit.is_none()
+            && delivery_timeout(self.options.timeouts) == OFFER_TIMEOUT
             && payload_bytes <= MAX_PREFETCHED_PAYLOAD
     }
 
@@ -101,8 +101,10 @@ impl Downloads {
 /// Returns how long a started task with these limits may wait for its handler.
 ///
 /// The limits run from the recorded start, so the handler must keep most of the shortest one.
-pub(crate) fn delivery_timeout(limits: Limits) -> Duration {
-    let limits = [limits.close, limits.beat].into_iter().filter(|limit_ms| *limit_ms > 0);
+pub(crate) fn delivery_timeout(timeouts: Timeouts) -> Duration {
+    let limits = [timeouts.start_to_close_ms, timeouts.heartbeat_ms]
+        .into_iter()
+        .filter(|limit_ms| *limit_ms > 0);
     limits.map(|limit_ms| Duration::from_millis(limit_ms) / 4).fold(OFFER_TIMEOUT, Duration::min)
 }
 

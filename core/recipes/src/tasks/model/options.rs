@@ -22,7 +22,7 @@ use crate::tasks::record::metadata::{self, Metadata};
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::pointers::find_placeholders;
 use crate::tasks::record::{
-    Limits, MAX_KEY, Scheduling, StoredOptions, TaskBackoff, TaskHead, TaskId, is_default,
+    MAX_KEY, Scheduling, StoredOptions, TaskBackoff, TaskHead, TaskId, Timeouts, is_default,
 };
 
 /// The maximum length of a task's function name, in bytes.
@@ -415,7 +415,7 @@ impl TaskOptions {
     /// elapsed, and so are the inputs and the options of the `on_failure` task.
     pub(crate) fn from_head(head: &TaskHead) -> TaskOptions {
         let head = &head.options;
-        let limit = head.limit.as_deref().cloned().unwrap_or_default();
+        let limit = head.key_limit.as_deref().cloned().unwrap_or_default();
         let name = Some(head.needs.function().to_owned()).filter(|name| !name.is_empty());
         let needs = head.needs.abilities().map(str::to_owned).collect();
         TaskOptions {
@@ -427,15 +427,15 @@ impl TaskOptions {
             priority: head.priority,
             delay_ms: 0,
             not_before_ms: None,
-            max_attempts: head.max,
-            initial_backoff_ms: head.backoff.initial,
+            max_attempts: head.max_attempts,
+            initial_backoff_ms: head.backoff.initial_ms,
             backoff_factor: head.backoff.factor,
-            max_backoff_ms: head.backoff.cap,
-            backoff_jitter: head.jitter,
-            schedule_to_start_ms: head.limits.start,
-            start_to_close_ms: head.limits.close,
-            heartbeat_ms: head.limits.beat,
-            keep_result_ms: head.keep,
+            max_backoff_ms: head.backoff.max_ms,
+            backoff_jitter: head.backoff_jitter,
+            schedule_to_start_ms: head.timeouts.schedule_to_start_ms,
+            start_to_close_ms: head.timeouts.start_to_close_ms,
+            heartbeat_ms: head.timeouts.heartbeat_ms,
+            keep_result_ms: head.keep_result_ms,
             limit_key: limit.key,
             max_running: limit.max_running,
             max_starts: limit.max_starts,
@@ -446,8 +446,8 @@ impl TaskOptions {
             inputs: Vec::new(),
             outcomes: Vec::new(),
             on_failure: head.links.on_failure().to_owned(),
-            share_last_attempt: head.share_last,
-            fairness_key: head.fair.clone(),
+            share_last_attempt: head.share_last_attempt,
+            fairness_key: head.fairness_key.clone(),
             on_failure_options: None,
             submit_once: head.links.submits_once(),
             receipt: String::new(),
@@ -468,36 +468,36 @@ impl TaskOptions {
         };
         let at = self.not_before_ms.unwrap_or(0);
         let scheduling = Scheduling {
-            not_before: delayed.max(at),
-            delay: if delayed > at { self.delay_ms } else { 0 },
+            not_before_ms: delayed.max(at),
+            delay_ms: if delayed > at { self.delay_ms } else { 0 },
             ..Scheduling::default()
         };
         let is_debounced = self.replace || self.key_lifetime()? == KeyUntil::Started;
         let options = StoredOptions {
-            max: self.max_attempts,
+            max_attempts: self.max_attempts,
             priority: self.priority,
             needs: self.checked_needs()?,
-            limit: self.checked_limit()?.map(Arc::new),
+            key_limit: self.checked_limit()?.map(Arc::new),
             links: self.links(payload, max_payload)?,
             key: self.key.clone().unwrap_or_default(),
-            keep: self.keep_result_ms,
+            keep_result_ms: self.keep_result_ms,
             backoff: TaskBackoff {
-                initial: self.initial_backoff_ms,
+                initial_ms: self.initial_backoff_ms,
                 factor: self.backoff_factor,
-                cap: self.backoff_cap_ms(),
+                max_ms: self.backoff_cap_ms(),
             },
-            jitter: self.backoff_jitter,
-            limits: Limits {
-                start: self.schedule_to_start_ms,
-                close: self.start_to_close_ms,
-                beat: self.heartbeat_ms,
+            backoff_jitter: self.backoff_jitter,
+            timeouts: Timeouts {
+                schedule_to_start_ms: self.schedule_to_start_ms,
+                start_to_close_ms: self.start_to_close_ms,
+                heartbeat_ms: self.heartbeat_ms,
             },
             metadata: self.metadata.clone(),
-            share_last: self.share_last_attempt,
+            share_last_attempt: self.share_last_attempt,
             failure_type: None,
             exclusive: self.key_lifetime()? == KeyUntil::Finished,
             debounced: (is_debounced || self.key.is_some()).then_some(is_debounced),
-            fair: self.fairness_key.clone(),
+            fairness_key: self.fairness_key.clone(),
         };
         Ok(TaskHead {
             attempt: 1,
@@ -610,7 +610,7 @@ impl TaskOptions {
     /// Returns the longest delay between attempts. The default limit never shortens the first
     /// delay, but a limit that the caller has chosen does.
     fn backoff_cap_ms(&self) -> u64 {
-        if self.max_backoff_ms == TaskBackoff::default().cap {
+        if self.max_backoff_ms == TaskBackoff::default().max_ms {
             self.max_backoff_ms.max(self.initial_backoff_ms)
         } else {
             self.max_backoff_ms

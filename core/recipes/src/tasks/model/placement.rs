@@ -69,7 +69,7 @@ pub(crate) fn acceptable<'a, T>(
         Health::Probing | Health::Failing if has_healthy => Objection::Failing,
         _ if failed_on.last().is_some_and(|last| last == id) => Objection::FailedLast,
         _ if failed_on.iter().any(|earlier| earlier == id) => Objection::FailedEarlier,
-        _ if head.scheduling.from == id => Objection::Declined,
+        _ if head.scheduling.last_worker == id => Objection::Declined,
         _ => Objection::None,
     };
     let mut pool = Vec::with_capacity(workers.size_hint().1.unwrap_or(0));
@@ -97,23 +97,24 @@ impl TaskHead {
     fn workers_to_avoid(&self) -> &[String] {
         // Earlier releases only record the last worker.
         if self.history.failed_on.is_empty()
-            && self.history.last.is_some()
-            && !self.scheduling.from.is_empty()
+            && self.history.last_failure.is_some()
+            && !self.scheduling.last_worker.is_empty()
         {
-            return std::slice::from_ref(&self.scheduling.from);
+            return std::slice::from_ref(&self.scheduling.last_worker);
         }
         &self.history.failed_on
     }
 
-    /// Returns `true` if a waiting task is in the queue because the worker in `from` failed it.
+    /// Returns `true` if a waiting task is in the queue because the worker in `last_worker` failed
+    /// it.
     pub(crate) fn has_just_failed(&self) -> bool {
-        self.workers_to_avoid().last() == Some(&self.scheduling.from)
+        self.workers_to_avoid().last() == Some(&self.scheduling.last_worker)
             && self.attempt != self.scheduling.assigned_attempt
     }
 
     /// Returns `true` if the task avoids some workers, or may have crashed one.
     pub(crate) fn is_retry(&self) -> bool {
-        self.scheduling.apart > 0
+        self.scheduling.keep_apart_ms > 0
             || !self.workers_to_avoid().is_empty()
             || !self.history.declined_by.is_empty()
     }
@@ -194,7 +195,7 @@ mod tests {
     #[test]
     fn new_task_accepts_a_probe_and_the_worker_that_declined_it() {
         let mut head = TaskHead::default();
-        head.scheduling.from = "a".to_owned();
+        head.scheduling.last_worker = "a".to_owned();
         assert_eq!(choices([Healthy, Healthy, Probing], &head, true), ["abc", "b"]);
         assert_eq!(choices([Healthy, Failing, Probing], &head, true), ["ac", "a"]);
     }

@@ -13,10 +13,10 @@ use crate::tasks::record::{CancelledRun, Cause, DeadHead, TaskHead, TaskId, Work
 impl CancelledRun {
     /// Returns the cancelled attempt whose handler may still be running, given the dead letter of
     /// `task` and the time of its creation.
-    pub(crate) fn of(task: &TaskId, letter: &DeadHead, at: i64) -> Option<CancelledRun> {
+    pub(crate) fn of(task: &TaskId, letter: &DeadHead, at_ms: i64) -> Option<CancelledRun> {
         let is_cancelled = letter.cause == Cause::Cancelled && letter.failed_input.is_none();
         if is_cancelled && !letter.worker.is_empty() && !letter.stopped {
-            Some(CancelledRun { task: CompactId::of(task)?, at })
+            Some(CancelledRun { task: CompactId::of(task)?, at_ms })
         } else {
             letter.task.as_ref()?.scheduling.cancelled_run
         }
@@ -24,7 +24,7 @@ impl CancelledRun {
 
     /// Returns the milliseconds from `now_ms` until the worker must have reported the handler.
     pub(crate) fn report_delay_ms(self, now_ms: i64) -> u64 {
-        let elapsed_ms = u64::try_from(now_ms.saturating_sub(self.at)).unwrap_or(0);
+        let elapsed_ms = u64::try_from(now_ms.saturating_sub(self.at_ms)).unwrap_or(0);
         millis(REPORT_DELAY).saturating_sub(elapsed_ms)
     }
 }

@@ -154,8 +154,8 @@ pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
             (Some(input), _) => Standing::Blocked { input, done: facts.inputs.done },
             (None, Some(until_ms)) if until_ms > facts.now_ms => Standing::Delayed { until_ms },
             (None, due_ms) => {
-                let due_ms = due_ms.unwrap_or(head.history.due).max(facts.inputs.latest_ms);
-                Standing::Due { since_ms: due_ms.max(head.history.submitted) }
+                let due_ms = due_ms.unwrap_or(head.history.due_ms).max(facts.inputs.latest_ms);
+                Standing::Due { since_ms: due_ms.max(head.history.submitted_ms) }
             }
         },
         TaskState::Assigned => {
@@ -174,7 +174,7 @@ pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
             }
         }
         TaskState::Done => Standing::Done,
-        TaskState::Dead => match head.history.last.as_ref().map(|last| last.cause) {
+        TaskState::Dead => match head.history.last_failure.as_ref().map(|last| last.cause) {
             Some(Cause::Cancelled) => Standing::Cancelled,
             _ => Standing::Failed,
         },

@@ -96,7 +96,7 @@ impl FoundTask {
             former_inputs: Vec::new(),
         };
         if let Err(reason) = found.read_record(&data) {
-            found.head.history.last =
+            found.head.history.last_failure =
                 Some(LastFailure { cause: Cause::Unreadable, reason, trace: String::new() });
             found.payload = Some((data.clone(), data.len()));
         }
@@ -108,11 +108,11 @@ impl FoundTask {
     /// is a different client's estimate of the servers' clock.
     fn order_times(&mut self) {
         let history = &mut self.head.history;
-        if history.started != 0 {
-            history.started = history.started.max(history.submitted);
+        if history.started_ms != 0 {
+            history.started_ms = history.started_ms.max(history.submitted_ms);
         }
         self.ended_ms =
-            self.ended_ms.map(|ended| ended.max(history.started).max(history.submitted));
+            self.ended_ms.map(|ended| ended.max(history.started_ms).max(history.submitted_ms));
     }
 
     fn read_record(&mut self, data: &Bytes) -> Result<(), String> {
@@ -121,14 +121,14 @@ impl FoundTask {
                 let (head, payload) = decode(data)?;
                 self.read_unfinished(head);
                 // A client that has not learned the servers' time yet records no submission time.
-                if self.place == TaskState::Waiting && self.head.history.submitted == 0 {
-                    self.head.history.submitted = self.stat.ctime;
+                if self.place == TaskState::Waiting && self.head.history.submitted_ms == 0 {
+                    self.head.history.submitted_ms = self.stat.ctime;
                 }
                 payload
             }
             TaskState::Dead => {
                 let (dead, payload) = decode::<DeadHead>(data)?;
-                self.record_end(dead.ended);
+                self.record_end(dead.ended_ms);
                 self.failed_input = dead.failed_input;
                 let DeadHead { attempt, worker, cause, reason, trace, error_type, task, .. } = dead;
                 let last = LastFailure { cause, reason, trace };
@@ -140,11 +140,11 @@ impl FoundTask {
             }
             TaskState::Done => {
                 let (done, result) = decode::<ResultHead>(data)?;
-                self.record_end(done.ended);
+                self.record_end(done.ended_ms);
                 let TaskHead { attempt, options, history, .. } = &mut self.head;
                 *attempt = done.attempt;
-                history.submitted = done.submitted;
-                history.started = done.started;
+                history.submitted_ms = done.submitted_ms;
+                history.started_ms = done.started_ms;
                 options.needs = Needs::new(&done.name, &[]);
                 options.key = done.key;
                 options.metadata = done.metadata;
@@ -166,13 +166,14 @@ impl FoundTask {
         self.head = head.unmarked();
         let Some(mark) = mark else { return };
         let history = std::mem::take(&mut self.head.history);
-        let trace = history.last.as_ref().map(|last| last.trace.clone()).unwrap_or_default();
+        let trace =
+            history.last_failure.as_ref().map(|last| last.trace.clone()).unwrap_or_default();
         let last = LastFailure { cause: Cause::Cancelled, reason: mark.reason, trace };
         self.head.history = history.with_failure(last, None);
-        self.sequel = Some(mark.then);
-        match mark.then {
+        self.sequel = Some(mark.sequel);
+        match mark.sequel {
             Sequel::Retry => self.head.attempt = 1,
-            _ => self.ended_ms = Some(mark.at),
+            _ => self.ended_ms = Some(mark.at_ms),
         }
     }
 
@@ -237,17 +238,18 @@ mod tests {
 
     #[test]
     fn times_are_in_order_although_the_clients_disagree_about_the_clock() {
-        for (started, ended, expected) in [
+        for (started_ms, ended_ms, expected) in [
             (98, 99, (100, 100)),
             (105, 103, (105, 105)),
             (101, 102, (101, 102)),
             (0, 102, (0, 102)),
         ] {
-            let head = ResultHead { submitted: 100, started, ended, ..ResultHead::default() };
+            let head =
+                ResultHead { submitted_ms: 100, started_ms, ended_ms, ..ResultHead::default() };
             let id = TaskId::parse("t-0000000001").expect("valid task ID");
             let data = encode(&head, b"");
             let found = FoundTask::new(id, TaskState::Done, String::new(), data, Stat::default());
-            assert_eq!((found.head.history.started, found.ended_ms.unwrap_or(0)), expected);
+            assert_eq!((found.head.history.started_ms, found.ended_ms.unwrap_or(0)), expected);
         }
     }
 }

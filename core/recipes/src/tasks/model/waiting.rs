@@ -153,7 +153,7 @@ pub(crate) struct Restrictions {
 impl Restrictions {
     /// Returns the limits of a task, in the order of `usage`.
     pub(crate) fn limits(head: &TaskHead, control: &FunctionControl) -> [Option<CountedLimit>; 2] {
-        let own = head.options.limit.as_deref().cloned().map(Arc::new);
+        let own = head.options.key_limit.as_deref().cloned().map(Arc::new);
         let own = own.map(|limit| CountedLimit { limit, other_keys: Vec::new() });
         [own, control.counted_limit(head.options.needs.function())]
     }
@@ -179,7 +179,7 @@ impl Restrictions {
 impl TaskHead {
     /// Returns `true` if the lingering handler of any worker can keep the task waiting.
     pub(crate) fn depends_on_handlers(&self) -> bool {
-        self.options.limit.is_some() || self.scheduling.cancelled_run.is_some()
+        self.options.key_limit.is_some() || self.scheduling.cancelled_run.is_some()
     }
 }
 
@@ -248,7 +248,7 @@ fn explain_due(
         !capable.is_empty() && capable.iter().all(|worker| test(worker))
     };
     let knows_all = *registered <= MAX_WORKERS_READ;
-    let has_limit = head.options.limit.is_some() || !restrictions.control.limit().is_empty();
+    let has_limit = head.options.key_limit.is_some() || !restrictions.control.limit().is_empty();
     let reached_limit = restrictions.explain_limits(words, head);
     let has_handler = |worker: &&RegisteredWorker| head.awaits_handler([&worker.head].into_iter());
     if *is_paused {

@@ -78,7 +78,7 @@ impl DeadTask {
             // The znode was not written by the task queue.
             Err(reason) => {
                 let cause = Cause::Unreadable;
-                (DeadHead { reason, cause, ended: stat.ctime, ..DeadHead::default() }, data)
+                (DeadHead { reason, cause, ended_ms: stat.ctime, ..DeadHead::default() }, data)
             }
         };
         DeadTask { task, head, payload, stat }
@@ -132,7 +132,7 @@ impl DeadTask {
 
     /// Returns the header for a replay of this task. The header records why the original task
     /// failed.
-    pub(crate) fn replay_head(&self, submitted: i64) -> TaskHead {
+    pub(crate) fn replay_head(&self, submitted_ms: i64) -> TaskHead {
         let DeadHead { cause, reason, trace, error_type, .. } = self.head.clone();
         let last = LastFailure { cause, reason, trace };
         // If the original was not a task record, its deadlines are unknown, so set none.
@@ -140,22 +140,23 @@ impl DeadTask {
         let TaskHead { mut options, scheduling, unknown, .. } = task.unmarked();
         options.links = options.links.with_forward(None);
         let cancelled_run = self.cancelled_run();
-        let delay = cancelled_run.map_or(0, |run| run.report_delay_ms(submitted));
-        let not_before = if delay == 0 { 0 } else { submitted.saturating_add_unsigned(delay) };
+        let delay_ms = cancelled_run.map_or(0, |run| run.report_delay_ms(submitted_ms));
+        let not_before_ms =
+            if delay_ms == 0 { 0 } else { submitted_ms.saturating_add_unsigned(delay_ms) };
         TaskHead {
             attempt: 1,
             id: format!("replay-{:x}", self.stat.czxid),
             options,
             scheduling: Scheduling {
                 turn: 0,
-                not_before,
-                delay,
-                waited: 0,
-                apart: 0,
+                not_before_ms,
+                delay_ms,
+                outbox_wait_ms: 0,
+                keep_apart_ms: 0,
                 cancelled_run,
                 ..scheduling
             },
-            history: History { submitted, ..History::default() }.with_failure(last, error_type),
+            history: History { submitted_ms, ..History::default() }.with_failure(last, error_type),
             cancelled: None,
             unknown,
         }
@@ -165,7 +166,7 @@ impl DeadTask {
         let options = self.head.task.as_deref().map(TaskOptions::from_head).unwrap_or_default();
         let options = options.into_submit_options();
         let DeadTask { task, head, payload, .. } = self;
-        let DeadHead { attempt, worker, cause, reason, trace, ended: ended_ms, .. } = head;
+        let DeadHead { attempt, worker, cause, reason, trace, ended_ms: ended_ms, .. } = head;
         DeadLetter { task, attempt, worker, cause, reason, trace, ended_ms, payload, options }
     }
 }
@@ -238,7 +239,7 @@ pub(crate) struct NewDeadLetter<'a> {
     pub(crate) trace: &'a str,
     /// The type of the exception, already truncated to the size limit, or `None` if unknown.
     pub(crate) error_type: Option<&'a str>,
-    /// Identifies the writer of the dead letter. See [`DeadHead::by`].
+    /// Identifies the writer of the dead letter. See [`DeadHead::writer_id`].
     pub(crate) by: String,
     pub(crate) now_ms: i64,
 }
@@ -258,7 +259,7 @@ impl NewDeadLetter<'_> {
     ) -> Vec<MultiOp> {
         let dead = DeadHead { failed_input, ..self.head() };
         let mut ops = dead.creation_ops(creator, layout, self.task, self.payload);
-        if self.head.scheduling.progress {
+        if self.head.scheduling.has_progress {
             ops.push(delete_progress(layout, self.task));
         }
         ops
@@ -266,9 +267,9 @@ impl NewDeadLetter<'_> {
 
     pub(crate) fn head(&self) -> DeadHead {
         let mut task = self.head.clone();
-        task.scheduling.progress = false;
-        task.scheduling.from = String::new();
-        task.history.last = None;
+        task.scheduling.has_progress = false;
+        task.scheduling.last_worker = String::new();
+        task.history.last_failure = None;
         task.history.last_error_type = None;
         DeadHead {
             attempt: self.head.attempt,
@@ -278,8 +279,8 @@ impl NewDeadLetter<'_> {
             error_type: self.error_type.map(str::to_owned),
             cause: self.cause,
             id: self.head.id.clone(),
-            by: self.by.clone(),
-            ended: self.now_ms,
+            writer_id: self.by.clone(),
+            ended_ms: self.now_ms,
             task: Some(Box::new(task)),
             ..DeadHead::default()
         }
@@ -304,7 +305,7 @@ impl DeadHead {
 
 /// Returns the most recent stack trace of the task's earlier attempts, or an empty string.
 pub(crate) fn last_trace(head: &TaskHead) -> &str {
-    head.history.last.as_ref().map_or("", |last| &last.trace)
+    head.history.last_failure.as_ref().map_or("", |last| &last.trace)
 }
 
 pub(crate) fn delete_progress(layout: &Layout, task: &TaskId) -> MultiOp {
@@ -322,7 +323,7 @@ pub(crate) fn unreadable_letter_op(
     reason: String,
 ) -> MultiOp {
     let cause = Cause::Unreadable;
-    let ended = now(client);
-    let head = DeadHead { reason, cause, ended, ..DeadHead::default() };
+    let ended_ms = now(client);
+    let head = DeadHead { reason, cause, ended_ms, ..DeadHead::default() };
     creator.persistent_op(layout.dead_letter(task), encode(&head, data))
 }

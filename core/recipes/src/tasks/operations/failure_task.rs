@@ -34,7 +34,7 @@ impl FailureTask {
             letter.task.as_ref().filter(|head| !head.options.links.on_failure().is_empty())?;
         let (mut head, policy) = failed
             .options
-            .failure_head(letter.ended)
+            .failure_head(letter.ended_ms)
             .inspect_err(|error| warn_skipped(task, error))
             .ok()?;
         head.options.failure_type = Some(letter.error_type().to_owned());

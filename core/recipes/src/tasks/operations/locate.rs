@@ -250,7 +250,7 @@ pub(crate) fn revocation_reason(
         }
         if let Ok((data, _)) = waiting.await
             && let Ok((head, _)) = decode::<TaskHead>(&data)
-            && let Some(last) = head.history.last
+            && let Some(last) = head.history.last_failure
         {
             return (last.cause, last.reason);
         }

@@ -36,7 +36,7 @@ pub(crate) async fn may_mark(
     let found = client.get(&layout.worker(worker));
     let listed = client.get_children(&layout.master());
     let is_known = none_if_unreadable(found.await)?.is_some_and(|(data, stat)| {
-        stat.czxid < assignment.czxid && worker_head(&data).is_some_and(|head| head.marks)
+        stat.czxid < assignment.czxid && worker_head(&data).is_some_and(|head| head.handles_marks)
     });
     let masters = none_if_unreadable(listed.await)?;
     Ok(is_known
@@ -104,7 +104,7 @@ impl Location {
 
     /// Returns `true` if the task has been deleted, and only its handler has not ended yet.
     pub(crate) fn is_deleted(&self, task: &TaskId) -> bool {
-        self.marked(task).is_some_and(|marked| marked.mark.then.is_deletion())
+        self.marked(task).is_some_and(|marked| marked.mark.sequel.is_deletion())
     }
 }
 
@@ -157,7 +157,7 @@ impl MarkedTask {
     /// Returns the dead letter that the task has in the eyes of a caller, unless it has been
     /// retried or deleted since its cancellation.
     pub(crate) fn pending_letter(&self) -> Option<DeadTask> {
-        (self.mark.then == Sequel::Letter).then(|| self.letter(self.mark.at))
+        (self.mark.sequel == Sequel::Letter).then(|| self.letter(self.mark.at_ms))
     }
 
     fn letter(&self, ended_ms: i64) -> DeadTask {
@@ -171,7 +171,7 @@ impl MarkedTask {
             reason: &mark.reason,
             trace: last_trace(head),
             error_type: None,
-            by: mark.by.clone(),
+            by: mark.writer_id.clone(),
             now_ms: ended_ms,
         };
         let stat = Stat { ctime: ended_ms, version: head.history.letter_version.into(), ..*stat };
@@ -196,14 +196,14 @@ impl MarkedTask {
         let mut ops = guard.to_vec();
         let mut key = None;
         ops.push(MultiOp::delete(layout.assignment(worker, task), stat.version));
-        match mark.then {
+        match mark.sequel {
             Sequel::Letter => {
                 let creator = layout.creator(client).await?;
                 ops.extend(letter.head.creation_ops(&creator, layout, task, payload));
             }
             Sequel::Retry => {
                 let creator = layout.creator(client).await?;
-                let next = letter.retry_head(false, letter.head.ended);
+                let next = letter.retry_head(false, letter.head.ended_ms);
                 ops.extend(creator.task_ops(layout.task(task), &next, payload));
             }
             Sequel::Forget | Sequel::Purge => {
@@ -213,7 +213,7 @@ impl MarkedTask {
         }
 
         let commit = |ops| bulk::multi(client, ops);
-        let committed = match mark.then {
+        let committed = match mark.sequel {
             Sequel::Purge => commit(ops).await,
             _ => commit_with_failure_task(client, layout, task, &letter.head, ops, commit).await,
         };

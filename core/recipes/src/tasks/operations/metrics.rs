@@ -188,11 +188,11 @@ pub(crate) async fn sample_results(
             count += 1;
             let Ok((head, _)) = decode::<ResultHead>(&data) else { continue };
             // Results written by earlier releases have no timestamps.
-            if head.submitted == 0 || head.started == 0 || head.ended == 0 {
+            if head.submitted_ms == 0 || head.started_ms == 0 || head.ended_ms == 0 {
                 continue;
             }
-            waited.push(span(head.submitted.max(head.due), head.started));
-            worked.push(span(head.started, head.ended));
+            waited.push(span(head.submitted_ms.max(head.due_ms), head.started_ms));
+            worked.push(span(head.started_ms, head.ended_ms));
         }
     }
     Ok(ResultSample {

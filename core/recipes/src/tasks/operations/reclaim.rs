@@ -145,7 +145,7 @@ impl Reclaim<'_> {
         let found = found.filter(|(_, stat)| stat.czxid < assignment.czxid);
         Ok(found
             .and_then(|(data, _)| worker_head(&data))
-            .is_some_and(|head| head.marks && head.isolates))
+            .is_some_and(|head| head.handles_marks && head.isolates))
     }
 
     /// Returns `None` if the assignment has been started. Otherwise, returns the operation that
@@ -190,7 +190,7 @@ impl Reclaim<'_> {
                     Settlement::Returned
                 };
                 let held_task = HeldTask::new(layout, worker, task, (head, payload), stat);
-                let progress = held_task.head.scheduling.progress;
+                let progress = held_task.head.scheduling.has_progress;
                 ops.extend(held_task.destination_ops(creator, &settlement, progress, now(client)));
             }
             Err(reason) => {

@@ -438,7 +438,7 @@ impl<'a> Retry<'a> {
         let drops_output = matches!(motive, Motive::Origin(origin) if origin.drops_output)
             || planted(Failpoint::RerunReturnedHandler);
         let mut head = letter.retry_head(drops_output, now(self.client));
-        head.options.limit.take_if(|_| planted(Failpoint::RetryDropsLimit));
+        head.options.key_limit.take_if(|_| planted(Failpoint::RetryDropsLimit));
         head
     }
 
@@ -491,8 +491,8 @@ impl DeadTask {
                 head = (**task).clone();
             }
             // Retention relies on submission times that ascend with the IDs.
-            head.history.submitted = task.history.submitted;
-            head.history.due = now_ms;
+            head.history.submitted_ms = task.history.submitted_ms;
+            head.history.due_ms = now_ms;
             head.id = task.id.clone();
             head.scheduling.turn = task.scheduling.turn;
         }

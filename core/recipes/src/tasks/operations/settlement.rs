@@ -141,12 +141,12 @@ impl Misfit {
         mut next: TaskHead,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        next.scheduling.from = task.worker.clone();
+        next.scheduling.last_worker = task.worker.clone();
         next.scheduling.unstarted = true;
         next.history.declined_by.clone_from(&self.declined_by);
         if self.is_delayed {
-            next.scheduling.delay = REPEAT_DELAY_MS;
-            next.scheduling.not_before = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
+            next.scheduling.delay_ms = REPEAT_DELAY_MS;
+            next.scheduling.not_before_ms = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
         }
         if self.payload.is_some() {
             next.options.links = next.options.links.without_placeholders();
@@ -258,7 +258,7 @@ impl HeldTask {
     ) -> HeldTask {
         let (head, payload) = record;
         let version = if head.mark().is_some() { MARKED_VERSION } else { stat.version };
-        let progress = head.scheduling.progress;
+        let progress = head.scheduling.has_progress;
         let state = ClaimState { version, progress, reply_lost: false, deletes_first: false };
         HeldTask {
             layout: layout.clone(),
@@ -323,7 +323,7 @@ impl HeldTask {
         let is_return = matches!(settlement, Settlement::Returned | Settlement::Declined);
         let head = || {
             let mut head = self.head.clone();
-            head.scheduling.progress = progress;
+            head.scheduling.has_progress = progress;
             head.scheduling.offer = false;
             // Otherwise, all tasks prefetched behind a slow one would come back as offers.
             head.scheduling.ordinary = is_return && self.head.is_unstarted_ordinary();
@@ -349,7 +349,7 @@ impl HeldTask {
             }
             Settlement::Declined => {
                 let mut next = head();
-                next.scheduling.from.clone_from(&self.worker);
+                next.scheduling.last_worker.clone_from(&self.worker);
                 creator.task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
             Settlement::Unfit(misfit) => misfit.ops(creator, self, head(), now_ms),
@@ -368,11 +368,11 @@ impl HeldTask {
             id: head.id.clone(),
             token: self.czxid,
             key: head.options.key.clone(),
-            submitted: head.history.submitted,
-            due: head.history.due,
-            started: head.history.started,
-            ended: now_ms,
-            keep: head.options.keep,
+            submitted_ms: head.history.submitted_ms,
+            due_ms: head.history.due_ms,
+            started_ms: head.history.started_ms,
+            ended_ms: now_ms,
+            keep_result_ms: head.options.keep_result_ms,
             name: name.to_owned(),
             args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
             metadata: head.options.metadata.clone(),
@@ -389,10 +389,10 @@ impl HeldTask {
         head: &TaskHead,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        let max = head.options.max.unwrap_or(failure.max_attempts).max(1);
+        let max = head.options.max_attempts.unwrap_or(failure.max_attempts).max(1);
         let reason = truncate_reason(&failure.reason);
         let error_type = failure.error_type.as_deref().map(truncate_error_type);
-        let trace = match &head.history.last {
+        let trace = match &head.history.last_failure {
             Some(last) if failure.trace.is_empty() => last.trace.clone(),
             _ => truncate_trace(&failure.trace),
         };
@@ -447,30 +447,35 @@ impl HeldTask {
     ) -> Scheduling {
         // A suspect stays one. A broken worker can fail the task before it gets as far as the
         // crash, so a failure does not show that the task is harmless.
-        let mut next =
-            Scheduling { not_before: 0, delay: 0, from: String::new(), ..head.scheduling };
+        let mut next = Scheduling {
+            not_before_ms: 0,
+            delay_ms: 0,
+            last_worker: String::new(),
+            ..head.scheduling
+        };
         if let Some(delay_ms) = failure.delay_ms {
             // A handler that asks for a retry works as intended, so its worker is not blamed.
-            next.delay = delay_ms;
+            next.delay_ms = delay_ms;
         } else if failure.cause == Cause::Vanished {
             // Skip the backoff, because the session timeout has already delayed the task.
-            next.apart = apart_ms(head.history.started, now_ms);
+            next.keep_apart_ms = apart_ms(head.history.started_ms, now_ms);
         } else {
             let seed = (self.task.as_str(), self.czxid);
-            next.delay = head.retry_delay_ms(seed);
-            next.from.clone_from(&self.worker);
+            next.delay_ms = head.retry_delay_ms(seed);
+            next.last_worker.clone_from(&self.worker);
 
             // Most missed deadlines are not crashes, and isolating every retry would slow the queue
             // down. Isolating the last attempt is enough to save a healthy task.
             let is_last_retry = head.attempt + 1 == max_attempts;
-            let may_be_crash = can_hide_crash(head.options.limits) && !failure.is_supervised;
+            let may_be_crash = can_hide_crash(head.options.timeouts) && !failure.is_supervised;
             if failure.cause == Cause::Deadline && is_last_retry && may_be_crash {
-                next.apart = next.apart.max(apart_ms(head.history.started, now_ms));
+                next.keep_apart_ms =
+                    next.keep_apart_ms.max(apart_ms(head.history.started_ms, now_ms));
             }
         }
 
-        if next.delay > 0 {
-            next.not_before = now_ms.saturating_add_unsigned(next.delay);
+        if next.delay_ms > 0 {
+            next.not_before_ms = now_ms.saturating_add_unsigned(next.delay_ms);
         }
         next
     }
@@ -800,7 +805,7 @@ fn result_ops(
     result: &[u8],
 ) -> Vec<MultiOp> {
     let record = encode(head, result);
-    let is_flagged = head.keep > 0;
+    let is_flagged = head.keep_result_ms > 0;
     let mut ops = creator.versioned_ops(layout.result(task), record, is_flagged.into());
     if is_flagged {
         ops.push(MultiOp::set(layout.results(), "", -1));

@@ -75,7 +75,7 @@ impl TaskStatus {
     pub(crate) fn new(found: FoundTask, wait: Option<WaitReason>) -> TaskStatus {
         let place = found.state();
         let FoundTask { id: task, worker, head, .. } = found;
-        let setback = head.history.last.map(|last| (last.cause, last.reason));
+        let setback = head.history.last_failure.map(|last| (last.cause, last.reason));
         let waits_for = WaitReason::obstacle(wait);
         TaskStatus { task, place, attempt: head.attempt, worker, setback, waits_for }
     }

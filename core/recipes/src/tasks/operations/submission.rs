@@ -159,7 +159,7 @@ impl<'a> Submission<'a> {
                 None => format!("{guid}-{index}"),
             };
             // If the servers' time is unknown, readers use the creation time of the task's znode.
-            head.history.submitted = client.server_ms().unwrap_or(0);
+            head.history.submitted_ms = client.server_ms().unwrap_or(0);
         }
 
         // Only the first task with each key is sent. `run` gives its ID to the others.

@@ -11,7 +11,7 @@ use super::{Cause, DeadHead, History, LastFailure};
 /// The maximum length of a stored type, in bytes. Longer names are truncated.
 const MAX_ERROR_TYPE: usize = 255;
 
-/// The type of the failure in [`History::last`].
+/// The type of the failure in [`History::last_failure`].
 ///
 /// An earlier release keeps this field when it replaces that failure, so the field identifies the
 /// failure that it describes. The attempt number would not do, because a replay resets it.
@@ -35,12 +35,12 @@ impl History {
     /// Replaces the last failure and its type.
     pub(crate) fn with_failure(self, last: LastFailure, error_type: Option<String>) -> History {
         let last_error_type = error_type.map(|name| LastErrorType { name, crc: last.crc() });
-        History { last: Some(last), last_error_type, ..self }
+        History { last_failure: Some(last), last_error_type, ..self }
     }
 
     /// Returns the [type](error_type_of) of the last failure, or an empty string if there is none.
     pub(crate) fn error_type(&self) -> &str {
-        let Some(last) = &self.last else { return "" };
+        let Some(last) = &self.last_failure else { return "" };
         let stored = self.last_error_type.as_ref().filter(|stored| stored.crc == last.crc());
         error_type_of(last.cause, &last.reason, stored.map(|stored| stored.name.as_str()))
     }

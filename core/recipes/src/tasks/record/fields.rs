@@ -16,23 +16,77 @@ use super::{History, Scheduling, StoredOptions, TaskHead};
 #[serde(transparent)]
 struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// Reads the value of the field `name` into `part`, and continues the enclosing loop. Does nothing
-/// if `part` has no such field. The pattern makes the compiler check that the list is complete.
-macro_rules! read_field {
-    (
-        $map:ident, $name:ident, $part:expr,
-        $kind:ident { $($field:ident),* $(; $($other:ident),*)? }
-    ) => {
-        let $kind { $($field,)* $($($other: _),*)? } = &mut $part;
-        match &*$name {
-            $(stringify!($field) => {
-                *$field = $map.next_value()?;
-                continue;
-            })*
-            _ => {}
+/// Declares the key under which each field of a part is stored.
+///
+/// The keys repeat the part's serde attributes. The compiler checks that every field is listed,
+/// and `format_tests` that every key is read into the field that writes it.
+macro_rules! stored_keys {
+    ($part:ident { $($key:literal => $field:ident,)* } $(except $($other:ident),*)?) => {
+        impl $part {
+            #[cfg(test)]
+            pub(super) const KEYS: &[&str] = &[$($key),*];
+
+            /// Reads the next value of `map`. Returns `false` instead if no field has `key`.
+            fn read_field<'de, A>(&mut self, key: &str, map: &mut A) -> Result<bool, A::Error>
+            where
+                A: MapAccess<'de>,
+            {
+                let $part { $($field,)* $($($other: _),*)? } = self;
+                match key {
+                    $($key => *$field = map.next_value()?,)*
+                    _ => return Ok(false),
+                }
+                Ok(true)
+            }
         }
     };
 }
+
+stored_keys!(StoredOptions {
+    "max" => max_attempts,
+    "priority" => priority,
+    "needs" => needs,
+    "key" => key,
+    "keep" => keep_result_ms,
+    "backoff" => backoff,
+    "jitter" => backoff_jitter,
+    "limits" => timeouts,
+    "metadata" => metadata,
+    "share_last" => share_last_attempt,
+    "failure_type" => failure_type,
+    "exclusive" => exclusive,
+    "debounced" => debounced,
+    "fair" => fairness_key,
+} except key_limit, links);
+
+stored_keys!(Scheduling {
+    "turn" => turn,
+    "not_before" => not_before_ms,
+    "delay" => delay_ms,
+    "waited" => outbox_wait_ms,
+    "progress" => has_progress,
+    "from" => last_worker,
+    "assigned_attempt" => assigned_attempt,
+    "unstarted" => unstarted,
+    "apart" => keep_apart_ms,
+    "offer" => offer,
+    "ordinary" => ordinary,
+    "ended" => ended,
+    "alone" => needs_own_process,
+    "cancelled_run" => cancelled_run,
+    "follows" => follows,
+});
+
+stored_keys!(History {
+    "submitted" => submitted_ms,
+    "due" => due_ms,
+    "started" => started_ms,
+    "last" => last_failure,
+    "last_error_type" => last_error_type,
+    "failed_on" => failed_on,
+    "declined_by" => declined_by,
+    "letter_version" => letter_version,
+});
 
 struct HeadVisitor;
 
@@ -47,18 +101,12 @@ impl<'de> Visitor<'de> for HeadVisitor {
         let mut head = TaskHead::default();
         let mut attempt = None;
         while let Some(Name(name)) = map.next_key()? {
-            read_field! { map, name, head.options, StoredOptions {
-                max, priority, needs, key, keep, backoff, jitter, limits, metadata, share_last,
-                failure_type, exclusive, debounced, fair; limit, links
-            } }
-            read_field! { map, name, head.scheduling, Scheduling {
-                turn, not_before, delay, waited, progress, from, assigned_attempt, unstarted, apart,
-                offer, ordinary, ended, alone, cancelled_run, follows
-            } }
-            read_field! { map, name, head.history, History {
-                submitted, due, started, last, last_error_type, failed_on, declined_by,
-                letter_version
-            } }
+            if head.options.read_field(&name, &mut map)?
+                || head.scheduling.read_field(&name, &mut map)?
+                || head.history.read_field(&name, &mut map)?
+            {
+                continue;
+            }
             match &*name {
                 "attempt" => attempt = Some(map.next_value()?),
                 "cancelled" => head.cancelled = map.next_value()?,
@@ -68,6 +116,7 @@ impl<'de> Visitor<'de> for HeadVisitor {
                 }
             }
         }
+
         head.attempt = attempt.ok_or_else(|| A::Error::missing_field("attempt"))?;
         head.options.extract_from_needs();
         Ok(head)

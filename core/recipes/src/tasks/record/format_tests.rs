@@ -4,6 +4,8 @@
 //! Fields of one type have different values, so that swapped keys are noticed. Flags cannot, and
 //! are also tested one at a time.
 
+use serde_json::{Value, json};
+
 use super::arguments::KeptArguments;
 use super::mark::Sequel;
 use super::*;
@@ -42,51 +44,51 @@ fn id(name: &str) -> CompactId {
 fn options() -> StoredOptions {
     let limit = KeyLimit { key: "acme".into(), max_running: 1, ..KeyLimit::default() };
     StoredOptions {
-        max: Some(3),
+        max_attempts: Some(3),
         priority: -4,
         needs: Needs::new("resize", &["gpu".into()]),
-        limit: Some(Arc::new(limit)),
+        key_limit: Some(Arc::new(limit)),
         links: Links::new(Vec::new(), vec![id("t-01")], ""),
         key: "order-17".into(),
-        keep: 5,
-        backoff: TaskBackoff { initial: 6, factor: 1.5, cap: 7 },
-        jitter: 0.25,
-        limits: Limits { start: 8, close: 9, beat: 10 },
+        keep_result_ms: 5,
+        backoff: TaskBackoff { initial_ms: 6, factor: 1.5, max_ms: 7 },
+        backoff_jitter: 0.25,
+        timeouts: Timeouts { schedule_to_start_ms: 8, start_to_close_ms: 9, heartbeat_ms: 10 },
         metadata: [("tenant".into(), "north".into())].into(),
-        share_last: true,
+        share_last_attempt: true,
         failure_type: Some("KeyError".into()),
         exclusive: true,
         debounced: Some(false),
-        fair: "customer".into(),
+        fairness_key: "customer".into(),
     }
 }
 
 fn scheduling() -> Scheduling {
     Scheduling {
         turn: 11,
-        not_before: 12,
-        delay: 13,
-        waited: 14,
-        progress: true,
-        from: "w1".into(),
+        not_before_ms: 12,
+        delay_ms: 13,
+        outbox_wait_ms: 14,
+        has_progress: true,
+        last_worker: "w1".into(),
         assigned_attempt: 15,
         unstarted: true,
-        apart: 16,
+        keep_apart_ms: 16,
         offer: true,
         ordinary: true,
         ended: true,
-        alone: true,
-        cancelled_run: Some(CancelledRun { task: id("t-02"), at: 17 }),
+        needs_own_process: true,
+        cancelled_run: Some(CancelledRun { task: id("t-02"), at_ms: 17 }),
         follows: Some(id("t-03")),
     }
 }
 
 fn history() -> History {
     let history = History {
-        submitted: 18,
-        due: 19,
-        started: 20,
-        last: None,
+        submitted_ms: 18,
+        due_ms: 19,
+        started_ms: 20,
+        last_failure: None,
         last_error_type: None,
         failed_on: vec!["w2".into()],
         declined_by: [("w3".into(), 21)].into(),
@@ -113,17 +115,27 @@ fn task_keeps_its_stored_form() {
 }
 
 #[test]
+fn each_key_is_read_into_the_field_that_writes_it() {
+    let task: Value = read(TASK);
+    for key in [StoredOptions::KEYS, Scheduling::KEYS, History::KEYS].concat() {
+        let value = task.get(key).unwrap_or_else(|| panic!("add the key {key:?} to `TASK`"));
+        let stored = json!({ "attempt": 1, key: value });
+        assert_eq!(json!(read::<TaskHead>(&stored.to_string())), stored);
+    }
+}
+
+#[test]
 fn each_flag_of_a_task_keeps_its_key() {
     let flags: &[Flag<TaskHead>] = &[
-        ("share_last", |head| head.options.share_last = true),
+        ("share_last", |head| head.options.share_last_attempt = true),
         ("exclusive", |head| head.options.exclusive = true),
         ("debounced", |head| head.options.debounced = Some(true)),
-        ("progress", |head| head.scheduling.progress = true),
+        ("progress", |head| head.scheduling.has_progress = true),
         ("unstarted", |head| head.scheduling.unstarted = true),
         ("offer", |head| head.scheduling.offer = true),
         ("ordinary", |head| head.scheduling.ordinary = true),
         ("ended", |head| head.scheduling.ended = true),
-        ("alone", |head| head.scheduling.alone = true),
+        ("alone", |head| head.scheduling.needs_own_process = true),
     ];
     for (key, set) in flags {
         let mut head = TaskHead::default();
@@ -135,10 +147,11 @@ fn each_flag_of_a_task_keeps_its_key() {
 #[test]
 fn absent_keys_keep_their_meaning() {
     let mut head = TaskHead::default();
-    head.options.backoff = TaskBackoff { initial: 1_000, factor: 2.0, cap: 60_000 };
-    head.options.limits = Limits { start: 0, close: 1_800_000, beat: 0 };
+    head.options.backoff = TaskBackoff { initial_ms: 1_000, factor: 2.0, max_ms: 60_000 };
+    head.options.timeouts =
+        Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 1_800_000, heartbeat_ms: 0 };
     assert_stored(&head, r#"{"attempt":0}"#);
-    assert_stored(&head.options.limits, "{}");
+    assert_stored(&head.options.timeouts, "{}");
 
     assert_stored(&ResultHead::default(), r#"{"attempt":0,"worker":""}"#);
     assert_stored(&DeadHead::default(), r#"{"attempt":0,"reason":"","cause":"failed"}"#);
@@ -168,11 +181,11 @@ fn result_keeps_its_stored_form() {
         id: "submission".into(),
         token: 2,
         key: "order-17".into(),
-        submitted: 3,
-        due: 4,
-        started: 5,
-        ended: 6,
-        keep: 7,
+        submitted_ms: 3,
+        due_ms: 4,
+        started_ms: 5,
+        ended_ms: 6,
+        keep_result_ms: 7,
         name: "resize".into(),
         args: Some(KeptArguments { text: "[640".into(), bytes: 8 }),
         metadata: [("tenant".into(), "north".into())].into(),
@@ -196,8 +209,8 @@ fn dead_letter_keeps_its_stored_form() {
         error_type: Some("OSError".into()),
         cause: Cause::Deadline,
         id: "submission".into(),
-        by: "writer".into(),
-        ended: 2,
+        writer_id: "writer".into(),
+        ended_ms: 2,
         task: Some(Box::new(TaskHead { attempt: 3, ..TaskHead::default() })),
         failed_input: Some(id("t-01")),
         dependents: Some([id("t-02"), id("t-03")]),
@@ -214,7 +227,7 @@ fn dead_letter_keeps_its_stored_form() {
 
 #[test]
 fn progress_report_keeps_its_stored_form() {
-    let head = ProgressHead { attempt: 1, worker: "w1".into(), at: 2 };
+    let head = ProgressHead { attempt: 1, worker: "w1".into(), at_ms: 2 };
     assert_stored(&head, r#"{"attempt":1,"worker":"w1","at":2}"#);
 }
 
@@ -232,13 +245,13 @@ fn worker_keeps_its_stored_form() {
         abilities: vec!["gpu".into()],
         records_starts: true,
         runs_ordinary: true,
-        marks: true,
-        links: true,
+        handles_marks: true,
+        runs_links: true,
         links_version: 3,
         isolates: true,
-        exclusive: Some(ExclusiveSlots { capacity: 4, functions: ["resize".into()].into() }),
+        exclusive_slots: Some(ExclusiveSlots { capacity: 4, functions: ["resize".into()].into() }),
         failing: true,
-        lingering: vec!["acme".into()],
+        lingering_keys: vec!["acme".into()],
         lingering_tasks: vec![id("t-01")],
     };
     let json = r#"{
@@ -255,8 +268,8 @@ fn each_flag_of_a_worker_keeps_its_key() {
     let flags: &[Flag<WorkerHead>] = &[
         ("records_starts", |head| head.records_starts = true),
         ("runs_ordinary", |head| head.runs_ordinary = true),
-        ("marks", |head| head.marks = true),
-        ("links", |head| head.links = true),
+        ("marks", |head| head.handles_marks = true),
+        ("links", |head| head.runs_links = true),
         ("isolates", |head| head.isolates = true),
         ("failing", |head| head.failing = true),
     ];

@@ -224,12 +224,12 @@ impl TaskHead {
 impl WorkerHead {
     /// Returns the registration of a worker that can run all links of this release.
     pub(crate) fn with_links() -> WorkerHead {
-        WorkerHead { links: true, links_version: LINKS_VERSION, ..WorkerHead::default() }
+        WorkerHead { runs_links: true, links_version: LINKS_VERSION, ..WorkerHead::default() }
     }
 
     /// Returns `true` if the worker can run a task whose links have this [version](Links::version).
     pub(crate) fn supports_links(&self, version: u32) -> bool {
-        version <= self.links_version.max(self.links.into())
+        version <= self.links_version.max(self.runs_links.into())
     }
 }
 

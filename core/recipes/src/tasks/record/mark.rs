@@ -18,13 +18,16 @@ use super::{Scheduling, TaskHead, is_default};
 pub(crate) struct Mark {
     pub(crate) reason: String,
     /// The ID by which a cancellation recognizes its own write after a lost reply.
-    pub(crate) by: String,
+    #[serde(rename = "by")]
+    pub(crate) writer_id: String,
     /// The time of the cancellation, in milliseconds since the Unix epoch.
-    pub(crate) at: i64,
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) then: Sequel,
+    #[serde(rename = "at")]
+    pub(crate) at_ms: i64,
+    #[serde(rename = "then", skip_serializing_if = "is_default")]
+    pub(crate) sequel: Sequel,
     /// The task's own limit on attempts, which the marked header no longer shows.
-    max: Option<u32>,
+    #[serde(rename = "max")]
+    max_attempts: Option<u32>,
 }
 
 /// The action to take on a marked task once its handler has ended.
@@ -49,9 +52,9 @@ impl Sequel {
 }
 
 impl Mark {
-    pub(crate) fn new(reason: &str, by: &str, at: i64, then: Sequel) -> Mark {
+    pub(crate) fn new(reason: &str, writer_id: &str, at_ms: i64, sequel: Sequel) -> Mark {
         let reason = super::truncate_reason(reason).to_owned();
-        Mark { reason, by: by.to_owned(), at, then, max: None }
+        Mark { reason, writer_id: writer_id.to_owned(), at_ms, sequel, max_attempts: None }
     }
 }
 
@@ -64,19 +67,19 @@ impl TaskHead {
     /// Returns the header of an assignment with `mark`. Its progress report must be deleted too.
     pub(crate) fn marked(self, mark: Mark) -> TaskHead {
         let mut head = self.unmarked();
-        let max = head.options.max.replace(head.attempt);
-        head.cancelled = Some(Box::new(Mark { max, ..mark }));
-        let Scheduling { offer, ordinary, progress, .. } = &mut head.scheduling;
+        let max_attempts = head.options.max_attempts.replace(head.attempt);
+        head.cancelled = Some(Box::new(Mark { max_attempts, ..mark }));
+        let Scheduling { offer, ordinary, has_progress, .. } = &mut head.scheduling;
         *offer = false;
         *ordinary = false;
-        *progress = false;
+        *has_progress = false;
         head
     }
 
     /// Returns the header without a mark, and with the task's own limit on attempts.
     pub(crate) fn unmarked(mut self) -> TaskHead {
         if let Some(mark) = self.cancelled.take() {
-            self.options.max = mark.max;
+            self.options.max_attempts = mark.max_attempts;
         }
         self
     }
@@ -91,7 +94,7 @@ mod tests {
 
     fn marked() -> TaskHead {
         let mut head = TaskHead { attempt: 2, ..TaskHead::default() };
-        head.options.max = Some(5);
+        head.options.max_attempts = Some(5);
         head.scheduling.offer = true;
         let head = head.marked(Mark::new("obsolete", "first", 7, Sequel::Letter));
         let head = head.marked(Mark::new("obsolete", "second", 8, Sequel::Retry));
@@ -102,8 +105,8 @@ mod tests {
     fn earlier_releases_see_a_last_attempt_that_has_started() {
         let head = marked();
         assert!(head.is_last_attempt() && !head.counts_from_start());
-        assert_eq!(head.mark().map(|mark| mark.then), Some(Sequel::Retry));
-        assert_eq!(head.unmarked().options.max, Some(5));
+        assert_eq!(head.mark().map(|mark| mark.sequel), Some(Sequel::Retry));
+        assert_eq!(head.unmarked().options.max_attempts, Some(5));
     }
 
     #[test]
@@ -112,17 +115,17 @@ mod tests {
         copied.scheduling.offer = true;
         assert_eq!(copied.mark(), None);
         let assigned = assigned_head(&marked(), 9);
-        assert_eq!((assigned.mark(), assigned.options.max), (None, Some(5)));
+        assert_eq!((assigned.mark(), assigned.options.max_attempts), (None, Some(5)));
     }
 
     #[test]
     fn mark_keeps_its_stored_form() {
         let mark = Mark {
             reason: "obsolete".into(),
-            by: "cancellation".into(),
-            at: 1,
-            then: Sequel::Retry,
-            max: Some(2),
+            writer_id: "cancellation".into(),
+            at_ms: 1,
+            sequel: Sequel::Retry,
+            max_attempts: Some(2),
         };
         let json = r#"{"reason":"obsolete","by":"cancellation","at":1,"then":"retry","max":2}"#;
         assert_stored(&mark, json);

@@ -163,11 +163,12 @@ impl Links {
 // `StoredOptions` derives an inherent `serialize` function, which this one wraps.
 impl Serialize for StoredOptions {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.limit.is_none() && self.links.is_empty() {
+        if self.key_limit.is_none() && self.links.is_empty() {
             return StoredOptions::serialize(self, serializer);
         }
         let mut entries = self.needs.entries.to_vec();
-        for entry in self.limit.iter().map(|limit| limit.to_need()).chain(self.links.to_need()) {
+        for entry in self.key_limit.iter().map(|limit| limit.to_need()).chain(self.links.to_need())
+        {
             entries.insert(entries.partition_point(|other| *other < entry), entry);
         }
         let stored = StoredOptions { needs: entries.into(), ..self.clone() };
@@ -180,7 +181,7 @@ impl StoredOptions {
     pub(super) fn extract_from_needs(&mut self) {
         let valid_limit =
             |entry: &str| KeyLimit::from_need(entry).filter(|limit| limit.check().is_ok());
-        self.limit = self.needs.take(valid_limit).map(Arc::new);
+        self.key_limit = self.needs.take(valid_limit).map(Arc::new);
         self.links = self.needs.take(Links::from_need).unwrap_or_default();
     }
 }
@@ -221,7 +222,7 @@ mod tests {
         let mut head = TaskHead { attempt: 1, ..TaskHead::default() };
         let limit = KeyLimit { key: "a()".to_owned(), max_running: 3, ..KeyLimit::default() };
         head.options.needs = Needs::new("sum", &list(&["gpu", "x86"]));
-        head.options.limit = Some(Arc::new(limit));
+        head.options.key_limit = Some(Arc::new(limit));
         head.options.links = Links::new(vec![(9, id("t-07"))], vec![id("t-05")], "alert()");
         let limit = r#"limit:{"key":"a()","max_running":3}"#;
         let links = r#"workflow:{"outputs":[[9,"t-07"]],"after":["t-05"],"on_failure":"alert()"}"#;
@@ -242,7 +243,7 @@ mod tests {
             let stored = json!({ "attempt": 1, "needs": [entry] });
             let options = serde_json::from_value::<TaskHead>(stored).expect("valid header").options;
             assert_eq!(options.needs.as_slice(), [entry]);
-            assert!(options.limit.is_none() && options.links.is_empty(), "{entry}");
+            assert!(options.key_limit.is_none() && options.links.is_empty(), "{entry}");
         }
     }
 }

@@ -27,9 +27,10 @@ use crate::tasks::record::TaskId;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StartRecord {
     /// The czxid of the newest assignment that has been started.
-    pub(crate) through: i64,
+    #[serde(rename = "through")]
+    pub(crate) through_czxid: i64,
     /// The tasks that have not been started, although their assignments are not newer than
-    /// `through`.
+    /// `through_czxid`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) except: BTreeSet<String>,
 }
@@ -37,14 +38,14 @@ pub(crate) struct StartRecord {
 impl StartRecord {
     /// Returns `true` if the assignment of `task` that was created at `czxid` has been started.
     pub(crate) fn covers(&self, task: &TaskId, czxid: i64) -> bool {
-        czxid <= self.through && !self.except.contains(task.as_str())
+        czxid <= self.through_czxid && !self.except.contains(task.as_str())
     }
 
     /// Decodes the data of a worker's `assign/<id>` znode. An invalid record is empty.
     pub(crate) fn decode(data: &Bytes, stat: &Stat) -> StartRecord {
         let (mut record, _) = decode::<StartRecord>(data).unwrap_or_default();
         // A record that was copied from another ensemble can name a zxid in the future.
-        record.through = record.through.min(stat.mzxid);
+        record.through_czxid = record.through_czxid.min(stat.mzxid);
         record
     }
 }
@@ -56,7 +57,7 @@ mod tests {
 
     #[test]
     fn start_record_keeps_its_stored_form() {
-        let record = StartRecord { through: 7, except: ["t-01".into()].into() };
+        let record = StartRecord { through_czxid: 7, except: ["t-01".into()].into() };
         assert_stored(&record, r#"{"through":7,"except":["t-01"]}"#);
     }
 }

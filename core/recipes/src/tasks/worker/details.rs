@@ -33,8 +33,8 @@ impl AttemptDetails {
     pub(crate) fn of(head: &TaskHead) -> AttemptDetails {
         AttemptDetails {
             metadata: head.options.metadata.clone(),
-            max_attempts: head.options.max.unwrap_or(DEFAULT_MAX_ATTEMPTS),
-            submitted_at_ms: head.history.submitted,
+            max_attempts: head.options.max_attempts.unwrap_or(DEFAULT_MAX_ATTEMPTS),
+            submitted_at_ms: head.history.submitted_ms,
             submit_once: head.options.links.submits_once(),
             failure_type: head.options.failure_type.clone(),
         }

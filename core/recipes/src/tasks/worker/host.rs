@@ -210,7 +210,7 @@ impl HostHandle {
     /// The task's time limits run during that delay. If the handler cannot run in time, call
     /// [`HostHandle::release`], so that the task does not lose an attempt.
     pub fn delivery_timeout(&self, held: &impl TaskRef) -> Duration {
-        let limits = self.inspect(held, |held_task, _| held_task.head.options.limits);
+        let limits = self.inspect(held, |held_task, _| held_task.head.options.timeouts);
         limits.map_or(OFFER_TIMEOUT, delivery_timeout)
     }
 

@@ -279,10 +279,10 @@ impl TaskTable {
         Some((&entry.held_task, &entry.client))
     }
 
-    /// Sets the `alone` flag of a task, which its settlement then stores.
+    /// Sets the `needs_own_process` flag of a task, which its settlement then stores.
     pub(crate) fn set_alone(&mut self, task: &TaskId, token: Option<i64>) {
         if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.is_open(token)) {
-            Arc::make_mut(&mut entry.held_task).head.scheduling.alone = true;
+            Arc::make_mut(&mut entry.held_task).head.scheduling.needs_own_process = true;
         }
     }
 

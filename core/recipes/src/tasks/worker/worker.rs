@@ -78,7 +78,7 @@ impl Worker {
         let layout = Layout::new(root);
         let id = options.id.clone();
         let client = &client.living();
-        let head = WorkerHead { marks: is_for_app, ..options.head(options.capacity) };
+        let head = WorkerHead { handles_marks: is_for_app, ..options.head(options.capacity) };
         let registered = register(client, &layout, &id, &head).await?;
         let events = Arc::new(EventQueue::new());
         let held_tasks =

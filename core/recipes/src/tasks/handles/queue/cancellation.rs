@@ -83,7 +83,7 @@ impl CancelCall<'_> {
             Some(Location::Dead(data, _)) => {
                 // We may have created this dead letter ourselves, in an earlier attempt whose reply
                 // was lost.
-                let is_own = decode::<DeadHead>(&data).is_ok_and(|(head, _)| head.by == by);
+                let is_own = decode::<DeadHead>(&data).is_ok_and(|(head, _)| head.writer_id == by);
                 Ok(if is_own { CancelOutcome::Cancelled } else { CancelOutcome::NothingToCancel })
             }
             Some(Location::Waiting(data, stat)) => {
@@ -112,11 +112,11 @@ impl CancelCall<'_> {
         let Ok((head, payload)) = decode::<TaskHead>(data) else { return Ok(None) };
         if let Some(mark) = head.mark() {
             // Our own mark counts whatever its sequel. Writing it again could undo a later retry.
-            if mark.by == by {
+            if mark.writer_id == by {
                 return Ok(Some(CancelOutcome::Cancelled));
             }
             // A task that has been retried since its cancellation can be cancelled again.
-            if mark.then != Sequel::Retry {
+            if mark.sequel != Sequel::Retry {
                 return Ok(Some(CancelOutcome::NothingToCancel));
             }
         }
@@ -164,7 +164,7 @@ impl CancelCall<'_> {
         by: &str,
     ) -> Result<(), Error> {
         let &CancelCall { client, layout, waiters, task, reason } = self;
-        let progress = head.scheduling.progress.then(|| delete_progress(layout, task));
+        let progress = head.scheduling.has_progress.then(|| delete_progress(layout, task));
         let mark = Mark::new(reason, by, now(client), Sequel::Letter);
         let mut ops = MarkedTask::new(task, worker, head, payload, stat, mark).write_ops(layout);
         ops.extend(progress);
@@ -209,8 +209,8 @@ impl CancelCall<'_> {
                     worker: worker.to_owned(),
                     reason: truncate_reason(self.reason).to_owned(),
                     cause,
-                    by: by.to_owned(),
-                    ended: now_ms,
+                    writer_id: by.to_owned(),
+                    ended_ms: now_ms,
                     ..DeadHead::default()
                 };
                 let path = self.layout.dead_letter(self.task);

@@ -129,7 +129,8 @@ impl TaskQueue {
 struct PurgedHead {
     id: String,
     key: String,
-    progress: bool,
+    #[serde(rename = "progress")]
+    has_progress: bool,
     follows: Option<CompactId>,
     /// The task in a dead letter.
     task: Option<Box<PurgedHead>>,
@@ -305,7 +306,7 @@ impl Purge<'_> {
             Some(marked) => marked.write_ops(layout),
             None => vec![MultiOp::Delete { path, version: stat.version }],
         };
-        if head.progress && client.exists(&layout.progress_of(task)).await?.is_some() {
+        if head.has_progress && client.exists(&layout.progress_of(task)).await?.is_some() {
             ops.push(delete_progress(layout, task));
         }
         if place.0 != TaskState::Done {
@@ -328,7 +329,7 @@ impl Purge<'_> {
     ) -> Result<Option<MarkedTask>, Error> {
         let Ok((head, payload)) = decode::<TaskHead>(data) else { return Ok(None) };
         let mark = match head.mark() {
-            Some(mark) => Mark::new(&mark.reason, &mark.by, mark.at, Sequel::Forget),
+            Some(mark) => Mark::new(&mark.reason, &mark.writer_id, mark.at_ms, Sequel::Forget),
             None => Mark::new(PURGED, "", now(self.client), Sequel::Purge),
         };
         let marked = MarkedTask::new(task, worker, head, payload, stat, mark);
@@ -359,7 +360,7 @@ mod tests {
             r#"{"task":{"id":"submission","key":"order-17","progress":true,"follows":"t-01"}}"#;
         let head = read::<PurgedHead>(json).task.expect("the task of a dead letter");
         assert_eq!((&*head.id, &*head.key), ("submission", "order-17"));
-        assert!(head.progress);
+        assert!(head.has_progress);
         assert_eq!(head.follows, CompactId::parse("t-01"));
     }
 }

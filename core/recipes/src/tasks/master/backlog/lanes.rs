@@ -43,11 +43,11 @@ impl LaneKey {
         LaneKey {
             hash: FxBuildHasher.hash_one(head.options.needs.as_slice()),
             needs: head.options.needs.clone(),
-            needs_master: head.options.limit.is_some() && limit.is_none(),
+            needs_master: head.options.key_limit.is_some() && limit.is_none(),
             kind: TaskKind::of(head),
             needs_own_process: head.needs_own_process(),
             links_version: head.options.links.version(),
-            is_fair: !head.options.fair.is_empty(),
+            is_fair: !head.options.fairness_key.is_empty(),
         }
     }
 

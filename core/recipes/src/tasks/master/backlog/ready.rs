@@ -45,7 +45,7 @@ pub(crate) struct Ready {
 impl Ready {
     /// Applies [`REASSIGN_DELAY`] if a worker has just declined or failed the task.
     pub(crate) fn delay_if_returned(&mut self) {
-        if !self.head.scheduling.from.is_empty() {
+        if !self.head.scheduling.last_worker.is_empty() {
             self.due_in = self.due_in.max(REASSIGN_DELAY);
             if let Some(due) = &mut self.due_time {
                 due.wait = due.wait.max(REASSIGN_DELAY);
@@ -56,8 +56,12 @@ impl Ready {
 
 /// Returns the estimated size of a record, in bytes.
 pub(super) fn size(ready: &Ready) -> usize {
-    let last =
-        ready.head.history.last.as_ref().map_or(0, |last| last.reason.len() + last.trace.len());
+    let last = ready
+        .head
+        .history
+        .last_failure
+        .as_ref()
+        .map_or(0, |last| last.reason.len() + last.trace.len());
     let metadata = ready.head.options.metadata.iter().map(|(name, value)| name.len() + value.len());
     ready.payload.len()
         + ready.omitted
@@ -77,8 +81,8 @@ pub(crate) fn decode_ready(
     stat: &Stat,
 ) -> Result<Ready, String> {
     let (mut head, payload) = decode::<TaskHead>(data)?;
-    if head.history.submitted == 0 {
-        head.history.submitted = stat.ctime;
+    if head.history.submitted_ms == 0 {
+        head.history.submitted_ms = stat.ctime;
     }
     let now = now(client);
     let span = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
@@ -88,7 +92,7 @@ pub(crate) fn decode_ready(
     let age = span(now.saturating_sub(stat.ctime.max(due_ms)));
     // Measure the wait from the task's submission. This way, the waiting time is not reset when a
     // worker returns the task to the queue.
-    let waited = span(now.saturating_sub(head.history.submitted.max(due_ms)));
+    let waited = span(now.saturating_sub(head.history.submitted_ms.max(due_ms)));
     let task = task.clone();
     let head = Box::new(head);
     let version = stat.version;

@@ -106,7 +106,7 @@ impl Metadata {
             _ => (now.into(), ready.due_in),
         };
         let due = (!wait.is_zero()).then(|| from.plus(wait));
-        let limit = Duration::from_millis(ready.head.options.limits.start);
+        let limit = Duration::from_millis(ready.head.options.timeouts.schedule_to_start_ms);
         // Limit the age before subtracting it from `now`. Otherwise, the result could precede the
         // start of the monotonic clock. The limit is the longest duration that affects scheduling.
         let ago = |age: Duration| {
@@ -117,7 +117,8 @@ impl Metadata {
         // nor its start deadline.
         let has_waited = seen.is_none() && !ready.waited.is_zero();
         let due_since = if has_waited { ago(ready.age) } else { queued };
-        let remaining = limit.saturating_sub(Duration::from_millis(ready.head.scheduling.waited));
+        let remaining =
+            limit.saturating_sub(Duration::from_millis(ready.head.scheduling.outbox_wait_ms));
         Metadata {
             profile,
             queued,
@@ -188,7 +189,7 @@ impl Profiles {
             Some(lane) if **lane == key => Arc::clone(lane),
             _ => Arc::clone(self.latest_lane.insert(Arc::new(key))),
         };
-        let fairness_key = SmolStr::new(&ready.head.options.fair);
+        let fairness_key = SmolStr::new(&ready.head.options.fairness_key);
         let profile = Profile { lane, limit: ready.limit.clone(), fairness_key };
         self.all.get(&profile).cloned().unwrap_or_else(|| {
             let profile = Arc::new(profile);

@@ -147,7 +147,7 @@ impl LeaderLoop<'_> {
         }
         let age = now(self.client).saturating_sub(stat.ctime);
         let age = Duration::from_millis(u64::try_from(age).unwrap_or(0));
-        let report = match terms.limits.beat {
+        let report = match terms.timeouts.heartbeat_ms {
             0 => None,
             _ => none_if_unreadable(self.client.exists(&self.layout.progress_of(task)).await)?,
         };

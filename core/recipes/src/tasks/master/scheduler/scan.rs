@@ -163,7 +163,7 @@ impl Scheduler {
     ) {
         for (worker, (_, head)) in workers {
             if let Some(head) = head {
-                self.limiter.set_lingering(worker, &head.lingering);
+                self.limiter.set_lingering(worker, &head.lingering_keys);
             }
             let known = before.workers.states.get(worker);
             let throttle = known.map(|state| state.throttle).unwrap_or_default();

@@ -16,7 +16,7 @@ use super::*;
 use crate::tasks::master::backlog::Expired;
 use crate::tasks::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingTask, WorkerLoad};
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Limits, TaskHead};
+use crate::tasks::record::{TaskHead, Timeouts};
 
 fn task(n: u32) -> TaskId {
     TaskId::parse(&format!("t-{n:010}")).expect("valid task ID")
@@ -61,9 +61,9 @@ fn take_next(backlog: &mut Backlog, now: Instant) -> Option<Ready> {
 }
 
 /// Returns a start record, and the czxids of `tasks`. Task `n` was assigned at zxid `n`.
-fn started_through(through: i64, tasks: &[u32]) -> Option<FoundStarts> {
+fn started_through(through_czxid: i64, tasks: &[u32]) -> Option<FoundStarts> {
     let czxids = tasks.iter().map(|n| (task(*n), i64::from(*n))).collect();
-    Some(FoundStarts { record: StartRecord { through, ..StartRecord::default() }, czxids })
+    Some(FoundStarts { record: StartRecord { through_czxid, ..StartRecord::default() }, czxids })
 }
 
 fn found() -> FoundAssignment {
@@ -362,9 +362,9 @@ fn task_without_eligible_worker_does_not_block_others() {
 fn task_expires_at_its_start_deadline() {
     let mut scheduler = scheduler(&[], 0);
     let start = scheduler.now;
-    scheduler.submit(1, |ready| ready.head.options.limits.start = 2_000);
+    scheduler.submit(1, |ready| ready.head.options.timeouts.schedule_to_start_ms = 2_000);
     scheduler.submit(2, |ready| {
-        ready.head.options.limits.start = 2_000;
+        ready.head.options.timeouts.schedule_to_start_ms = 2_000;
         ready.due_in = Duration::from_secs(2);
     });
     let mut out = Vec::new();
@@ -392,7 +392,7 @@ fn new_master_assigns_no_task_that_has_missed_its_start_deadline() {
     let mut scheduler = Scheduler::from_scan(scan, &Scheduler::new(now), now, &mut Vec::new());
     scheduler.fetch_all(|ready| {
         let number = ready.task.sequence();
-        ready.head.options.limits.start = if number == 3 { 60_000 } else { 2_000 };
+        ready.head.options.timeouts.schedule_to_start_ms = if number == 3 { 60_000 } else { 2_000 };
         ready.age = Duration::from_secs(30);
         ready.waited = Duration::from_secs(30);
         // A task that a worker has given back is delayed for a moment whenever it is read.
@@ -406,7 +406,7 @@ fn new_master_assigns_no_task_that_has_missed_its_start_deadline() {
     let workers = [("a".to_owned(), (1, head(9)))].into();
     let scan = QueueSnapshot { backlog: listed(1..=2), workers, ..QueueSnapshot::default() };
     let mut scheduler = Scheduler::from_scan(scan, &scheduler, scheduler.now, &mut Vec::new());
-    scheduler.fetch_all(|ready| ready.head.options.limits.start = 2_000);
+    scheduler.fetch_all(|ready| ready.head.options.timeouts.schedule_to_start_ms = 2_000);
     assert_eq!(scheduler.assigned(), [0; 0]);
 }
 
@@ -512,7 +512,7 @@ fn previous_worker_is_chosen_only_as_last_resort() {
     let mut scheduler = scheduler(&[("a", 1), ("b", 1)], 0);
     scheduler.is_paused = true;
     for n in 1..=2 {
-        scheduler.submit(n, |ready| ready.head.scheduling.from = "a".into());
+        scheduler.submit(n, |ready| ready.head.scheduling.last_worker = "a".into());
     }
     scheduler.is_paused = false;
     let workers: Vec<String> = scheduler.assignments().into_iter().map(|item| item.1).collect();
@@ -524,7 +524,7 @@ fn missed_heartbeat_reclaims_task_unless_progress_arrives() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     let start = scheduler.now;
     let mut out = Vec::new();
-    scheduler.submit(1, |ready| ready.head.options.limits.beat = 1_000);
+    scheduler.submit(1, |ready| ready.head.options.timeouts.heartbeat_ms = 1_000);
     for (_, worker, ready) in scheduler.assignments() {
         scheduler.on_event(
             QueueNode::Assignment(worker.clone(), task(1)),
@@ -563,8 +563,8 @@ fn deadlines_apply_to_assignments_from_other_clients() {
     let mut out = Vec::new();
     scheduler.on_event(QueueNode::Assignment("a".into(), task(1)), EventKind::Created, &mut out);
     assert!(out.contains(&Action::ReadAssignment { worker: "a".into(), task: task(1) }));
-    let limits = Limits { close: 1_000, ..Limits::default() };
-    scheduler.on_assignment_read("a", &task(1), AssignmentTerms { limits, ..found().terms });
+    let timeouts = Timeouts { start_to_close_ms: 1_000, ..Timeouts::default() };
+    scheduler.on_assignment_read("a", &task(1), AssignmentTerms { timeouts, ..found().terms });
     assert!(scheduler.next_timer().is_some());
     scheduler.on_event(QueueNode::Assignment("a".into(), task(1)), EventKind::Deleted, &mut out);
     assert_eq!(scheduler.next_timer(), None);

@@ -45,7 +45,7 @@ impl SetBack {
         now_ms: i64,
         now: Instant,
     ) -> Result<SetBack, Error> {
-        let times = record.head.timing.due_times(record.head.since)?;
+        let times = record.head.timing.due_times(record.head.since_ms)?;
         let elapsed = match times {
             DueTimes::Every { every, .. } => {
                 let passed = now_ms.saturating_sub(written_ms).clamp(0, every);

@@ -57,7 +57,7 @@ impl StoredOptions {
         for (name, value) in &self.metadata {
             head.options.metadata.entry(name.clone()).or_insert_with(|| value.clone());
         }
-        head.history.submitted = now_ms;
+        head.history.submitted_ms = now_ms;
         Ok((head, options.key_policy()?))
     }
 }

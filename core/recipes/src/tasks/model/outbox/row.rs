@@ -65,8 +65,9 @@ impl Row {
         options.delay_ms = options.delay_ms.saturating_sub(self.age_ms);
         let (mut head, policy) = validate(self.payload.as_bytes(), &options, now_ms, max_payload)?;
         // The deadline of a job with inputs starts when they are done.
-        if head.options.limits.start > 0 && !head.options.links.has_dependencies() {
-            head.scheduling.waited = due_ms;
+        if head.options.timeouts.schedule_to_start_ms > 0 && !head.options.links.has_dependencies()
+        {
+            head.scheduling.outbox_wait_ms = due_ms;
         }
         Ok(RowJob { head, payload: Bytes::copy_from_slice(self.payload.as_bytes()), policy })
     }
@@ -139,7 +140,7 @@ mod tests {
         let row = row("[]", &TaskOptions::new().delay(Duration::from_secs(60))).expect("valid");
         let due = |age_ms| {
             let job = Row { age_ms, ..row.clone() }.decode(1_000_000, MAX_PAYLOAD);
-            job.expect("a valid row").head.scheduling.not_before
+            job.expect("a valid row").head.scheduling.not_before_ms
         };
         assert_eq!([due(0), due(45_000), due(61_000)], [1_060_000, 1_015_000, 0]);
     }

@@ -54,16 +54,16 @@ pub(crate) struct ScheduleHead {
     /// The starting point for computing due times, in milliseconds since the Unix epoch. If this
     /// field is absent, we use the modification time of the schedule's znode. That time comes from
     /// the servers' clock. Skipping a run moves this field to the run's due time.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) since: i64,
+    #[serde(rename = "since", default, skip_serializing_if = "is_default")]
+    pub(crate) since_ms: i64,
     /// The last due time for which a task was submitted, or 0 if there is none.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) last: i64,
-    /// The UTC offset, in seconds, that the submitting master's time zone data gave for `last`.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) offset: Option<i32>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) paused: bool,
+    #[serde(rename = "last", default, skip_serializing_if = "is_default")]
+    pub(crate) last_ms: i64,
+    /// The UTC offset, in seconds, that the submitting master's time zone data gave for `last_ms`.
+    #[serde(rename = "offset", default, skip_serializing_if = "is_default")]
+    pub(crate) utc_offset_secs: Option<i32>,
+    #[serde(rename = "paused", default, skip_serializing_if = "is_default")]
+    pub(crate) is_paused: bool,
     /// The earlier task that a retry has revived, until a master has seen it finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) retried: Option<CompactId>,
@@ -95,10 +95,10 @@ impl ScheduleRecord {
             timing,
             missed,
             task,
-            since: 0,
-            last: 0,
-            offset: None,
-            paused: false,
+            since_ms: 0,
+            last_ms: 0,
+            utc_offset_secs: None,
+            is_paused: false,
             retried: None,
             unknown: UnknownFields::new(),
         };
@@ -112,8 +112,8 @@ impl ScheduleRecord {
         // A flattened enum does not consume its fields, so they also appear among the unknown ones.
         head.unknown.retain(|field, _| !matches!(field.as_str(), "cron" | "zone" | "every_ms"));
         head.timing.due_times(0).map_err(|error| error.message().to_owned())?;
-        if head.since == 0 {
-            head.since = stat.mtime;
+        if head.since_ms == 0 {
+            head.since_ms = stat.mtime;
         }
         Ok(ScheduleRecord { head, payload })
     }
@@ -141,45 +141,50 @@ impl ScheduleRecord {
 
     /// Returns the work that is pending at `now_ms`. The plan is empty if the schedule is paused.
     pub(crate) fn plan(&self, now_ms: i64) -> Result<Plan, Error> {
-        let ScheduleHead { timing, missed, since, last, offset, paused, .. } = &self.head;
-        if *paused {
+        let ScheduleHead { timing, missed, since_ms, last_ms, utc_offset_secs, is_paused, .. } =
+            &self.head;
+        if *is_paused {
             return Ok(Plan { due: Vec::new(), next: None });
         }
-        let times = timing.due_times(*since)?;
-        Ok(times.plan(times.covered_until(*last, *offset).max(*since), now_ms, *missed))
+        let times = timing.due_times(*since_ms)?;
+        Ok(times.plan(
+            times.covered_until(*last_ms, *utc_offset_secs).max(*since_ms),
+            now_ms,
+            *missed,
+        ))
     }
 
     /// Returns the first due time after the last one that was handled, or `None` if the schedule is
     /// paused.
     pub(crate) fn first_pending_ms(&self) -> Option<i64> {
-        let ScheduleHead { timing, since, last, offset, paused, .. } = &self.head;
-        let times = timing.due_times(*since).ok().filter(|_| !paused)?;
-        times.after(times.covered_until(*last, *offset).max(*since))
+        let ScheduleHead { timing, since_ms, last_ms, utc_offset_secs, is_paused, .. } = &self.head;
+        let times = timing.due_times(*since_ms).ok().filter(|_| !is_paused)?;
+        times.after(times.covered_until(*last_ms, *utc_offset_secs).max(*since_ms))
     }
 
     /// Returns the latest time that the schedule has reached. The servers' clock shows an earlier
     /// time only if it was set back.
     pub(crate) fn reached_ms(&self) -> i64 {
-        self.head.since.max(self.head.last)
+        self.head.since_ms.max(self.head.last_ms)
     }
 
     /// Records that the task for `due` is submitted.
     pub(crate) fn mark_submitted(&mut self, due: i64) -> Result<(), Error> {
-        self.head.offset = self.head.timing.due_times(self.head.since)?.utc_offset(due);
-        self.head.last = due;
+        self.head.utc_offset_secs = self.head.timing.due_times(self.head.since_ms)?.utc_offset(due);
+        self.head.last_ms = due;
         Ok(())
     }
 
     /// Records that no task is submitted for `due`. The later due times stay the same.
     pub(crate) fn mark_skipped(&mut self, due: i64) {
-        self.head.since = due;
+        self.head.since_ms = due;
     }
 
     /// Forgets the due times after `time`, so that the schedule continues from there.
     pub(crate) fn restart(&mut self, time: i64) {
-        self.head.since = time;
-        self.head.last = 0;
-        self.head.offset = None;
+        self.head.since_ms = time;
+        self.head.last_ms = 0;
+        self.head.utc_offset_secs = None;
     }
 
     /// Returns this record as a replacement for `before`.
@@ -188,32 +193,47 @@ impl ScheduleRecord {
     /// timing is unchanged, it also keeps the same due times. The task's unknown options belong to
     /// its old definition, so they are kept only if its known options are unchanged.
     pub(crate) fn replacing(mut self, before: &ScheduleRecord) -> ScheduleRecord {
-        let ScheduleHead { timing, task, since, last, offset, paused, unknown, .. } = &before.head;
+        let ScheduleHead {
+            timing,
+            task,
+            since_ms,
+            last_ms,
+            utc_offset_secs,
+            is_paused,
+            unknown,
+            ..
+        } = &before.head;
         self.head.retried = before.head.retried;
         self.head.unknown.clone_from(unknown);
         self.head.task.unknown.clone_from(&task.unknown);
         if self.head.task != *task {
             self.head.task.unknown.clear();
         }
-        let (since, offset) =
-            if self.head.timing == *timing { (*since, *offset) } else { (0, None) };
-        // If the clock was set back, `last` can be in the future. We keep the value anyway.
+        let (since_ms, utc_offset_secs) =
+            if self.head.timing == *timing { (*since_ms, *utc_offset_secs) } else { (0, None) };
+        // If the clock was set back, `last_ms` can be in the future. We keep the value anyway.
         // Otherwise, the schedule could submit a second task for the same due time.
-        let head = ScheduleHead { since, last: *last, offset, paused: *paused, ..self.head };
+        let head = ScheduleHead {
+            since_ms,
+            last_ms: *last_ms,
+            utc_offset_secs,
+            is_paused: *is_paused,
+            ..self.head
+        };
         ScheduleRecord { head, ..self }
     }
 
     pub(crate) fn status(self, name: String, now_ms: i64) -> ScheduleStatus {
         let next_ms =
             self.plan(now_ms).ok().and_then(|plan| plan.due.first().copied().or(plan.next));
-        let ScheduleHead { timing, missed, task, last, paused, .. } = self.head;
+        let ScheduleHead { timing, missed, task, last_ms, is_paused, .. } = self.head;
         let payload = self.payload;
         let options = TaskOptions::from_head(&task).into_submit_options();
         ScheduleStatus {
             name,
             schedule: Schedule { timing, missed, payload, options },
-            is_paused: paused,
-            last_ms: (last != 0).then_some(last),
+            is_paused,
+            last_ms: (last_ms != 0).then_some(last_ms),
             next_ms,
         }
     }
@@ -274,7 +294,10 @@ mod tests {
         let mut record =
             read(r#"{"cron":"0 9 * * *","zone":"Asia/Tokyo","task":{"attempt":1}}"#, 1);
         record.mark_submitted(86_400_000).expect("valid input");
-        assert_eq!((record.head.last, record.head.offset), (86_400_000, Some(9 * 3_600)));
+        assert_eq!(
+            (record.head.last_ms, record.head.utc_offset_secs),
+            (86_400_000, Some(9 * 3_600))
+        );
     }
 
     #[test]
@@ -286,10 +309,10 @@ mod tests {
         let payload = Bytes::from_static(b"other");
         let other = ScheduleRecord { payload, ..read(same, 9_000) };
         let head = other.replacing(&before).head;
-        assert_eq!((head.since, head.last, head.paused), (1_000, 6_000, true));
+        assert_eq!((head.since_ms, head.last_ms, head.is_paused), (1_000, 6_000, true));
         let other = read(r#"{"every_ms":7000,"task":{"attempt":1}}"#, 9_000);
         let head = other.replacing(&before).head;
-        assert_eq!((head.since, head.last, head.paused), (0, 6_000, true));
+        assert_eq!((head.since_ms, head.last_ms, head.is_paused), (0, 6_000, true));
     }
 
     #[test]
@@ -298,10 +321,10 @@ mod tests {
             timing: Timing::Cron { cron: "0 3 * * *".into(), zone: "UTC".into() },
             missed: MissedTimes::Skip,
             task: TaskHead { attempt: 1, id: SKIP_OVERLAP.into(), ..TaskHead::default() },
-            since: 2,
-            last: 3,
-            offset: Some(4),
-            paused: true,
+            since_ms: 2,
+            last_ms: 3,
+            utc_offset_secs: Some(4),
+            is_paused: true,
             retried: CompactId::parse("t-01"),
             unknown: [("later".into(), 5.into())].into(),
         };

@@ -43,10 +43,12 @@ pub(crate) struct Record {
 pub(crate) struct RecordHead {
     id: String,
     key: String,
-    submitted: i64,
+    #[serde(rename = "submitted")]
+    submitted_ms: i64,
     follows: Option<CompactId>,
-    /// The retention that the task has set for its result. See `TaskHead::keep`.
-    pub(crate) keep: u64,
+    /// The retention that the task has set for its result. See `StoredOptions::keep_result_ms`.
+    #[serde(rename = "keep")]
+    pub(crate) keep_result_ms: u64,
     /// The task in a dead letter.
     task: Option<Box<RecordHead>>,
 }
@@ -54,7 +56,7 @@ pub(crate) struct RecordHead {
 impl RecordHead {
     /// Returns the time of submission in milliseconds since the Unix epoch, or 0 if it is unknown.
     pub(crate) fn submitted(&self) -> i64 {
-        self.task.as_ref().map_or(self.submitted, |task| task.submitted)
+        self.task.as_ref().map_or(self.submitted_ms, |task| task.submitted_ms)
     }
 
     /// Returns the task that has submitted this one with a receipt.
@@ -340,7 +342,7 @@ mod tests {
         }"#;
         let head = read::<RecordHead>(json).task.expect("the task of a dead letter");
         assert_eq!((&*head.id, &*head.key), ("submission", "order-17"));
-        assert_eq!((head.keep, head.submitted), (1, 2));
+        assert_eq!((head.keep_result_ms, head.submitted_ms), (1, 2));
         assert_eq!(head.follows, CompactId::parse("t-01"));
     }
 }

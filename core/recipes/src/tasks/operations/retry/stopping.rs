@@ -53,7 +53,7 @@ async fn attempt(
         && found
             .as_ref()
             .and_then(|found| found.letter(task))
-            .is_none_or(|letter| letter.head.by != *by)
+            .is_none_or(|letter| letter.head.writer_id != *by)
     {
         return Ok(RetryOutcome::Revived);
     }
@@ -69,11 +69,11 @@ async fn attempt(
             admission => admission.and_then(Result::ok).unwrap_or_default(),
         };
 
-    marked.mark.then = Sequel::Retry;
+    marked.mark.sequel = Sequel::Retry;
     ops.extend(marked.write_ops(layout));
     bulk::multi(client, ops).await.inspect_err(|error| {
         if error.outcome() == Outcome::MaybeApplied {
-            *doubted = Some(marked.mark.by);
+            *doubted = Some(marked.mark.writer_id);
         }
     })?;
     if let Some(key) = key {

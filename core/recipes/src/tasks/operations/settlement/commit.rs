@@ -108,7 +108,10 @@ pub(crate) async fn expire_waiting_task(
         payload: &payload,
         worker: "",
         cause: Cause::Deadline,
-        reason: &format!("no worker took it within {} ms", head.options.limits.start),
+        reason: &format!(
+            "no worker took it within {} ms",
+            head.options.timeouts.schedule_to_start_ms
+        ),
         trace: last_trace(&head),
         error_type: None,
         by: String::new(),

@@ -123,8 +123,8 @@ impl HeldTask {
             return true;
         }
         let mut head = self.head.clone();
-        let Scheduling { progress, offer, ordinary, ended, .. } = &mut head.scheduling;
-        *progress = state.progress;
+        let Scheduling { has_progress, offer, ordinary, ended, .. } = &mut head.scheduling;
+        *has_progress = state.progress;
         *offer = false;
         *ordinary = false;
         *ended = true;

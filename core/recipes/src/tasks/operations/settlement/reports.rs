@@ -197,14 +197,14 @@ impl HeldTask {
             MultiOp::Check { path, version }
         } else {
             let mut head = self.head.clone();
-            head.scheduling.progress = true;
+            head.scheduling.has_progress = true;
             MultiOp::SetData { path, data: Some(encode(&head, &self.payload)), version }
         };
         let attempt = self.head.attempt;
         let worker = self.worker.clone();
         let record = match form {
             Form::Heartbeat => Bytes::new(),
-            _ => encode(&ProgressHead { attempt, worker, at: now(client) }, data),
+            _ => encode(&ProgressHead { attempt, worker, at_ms: now(client) }, data),
         };
         let path = self.layout.progress_of(&self.task);
         match (progress_exists, form) {
@@ -237,7 +237,7 @@ impl HeldTask {
             return Err(self.claim_lost_error());
         }
         state.version = stat.version;
-        state.progress = head.scheduling.progress;
+        state.progress = head.scheduling.has_progress;
         Ok(report.is_some())
     }
 }

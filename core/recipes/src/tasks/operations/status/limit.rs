@@ -39,7 +39,7 @@ pub(super) async fn read_usage(
         return Ok(usage);
     }
     for worker in workers {
-        for _ in worker.head.lingering.iter().filter(|key| counts(key)) {
+        for _ in worker.head.lingering_keys.iter().filter(|key| counts(key)) {
             usage.add_running(&worker.id, true);
         }
     }

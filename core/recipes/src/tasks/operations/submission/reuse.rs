@@ -126,7 +126,7 @@ impl Duplicate<'_> {
             return Ok(ReusePlan::TakeOver { follows: None });
         };
         let replacement = self.replacement(task, &found).await?;
-        let sequel = found.marked(task).map(|marked| marked.mark.then);
+        let sequel = found.marked(task).map(|marked| marked.mark.sequel);
         let decision = match (&replacement, &found, sequel) {
             (Some(_), ..) => policy.decide(HolderStage::Unstarted),
             (_, _, Some(Sequel::Forget | Sequel::Purge)) => KeyDecision::TakeOver,
@@ -189,15 +189,14 @@ impl Duplicate<'_> {
 
     /// Returns the new header for an existing znode, from whose creation a delay counts.
     fn head_in(&self, stat: &Stat, old: &TaskHead) -> TaskHead {
-        let delay = match self.head.scheduling.delay {
+        let delay = match self.head.scheduling.delay_ms {
             0 => 0,
-            delay => {
-                delay.max(self.head.scheduling.not_before.saturating_sub(stat.ctime).max(0) as u64)
-            }
+            delay => delay
+                .max(self.head.scheduling.not_before_ms.saturating_sub(stat.ctime).max(0) as u64),
         };
         let mut head = self.head.clone();
         head.scheduling.turn = old.scheduling.turn;
-        head.scheduling.delay = delay;
+        head.scheduling.delay_ms = delay;
         head.scheduling.follows = old.scheduling.follows;
         head
     }

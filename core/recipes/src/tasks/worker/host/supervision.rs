@@ -48,15 +48,17 @@ impl AttemptTerms {
     fn of(head: &TaskHead, runs_at_once: bool) -> AttemptTerms {
         let is_last = head.is_last_attempt();
         let is_suspect = head.is_suspect();
-        let limit = head.options.limit.as_ref();
+        let limit = head.options.key_limit.as_ref();
         let duration = |ms| (ms > 0).then(|| Duration::from_millis(ms));
-        let waited_ms =
-            head.history.started.saturating_sub(head.history.submitted.max(head.history.due));
+        let waited_ms = head
+            .history
+            .started_ms
+            .saturating_sub(head.history.submitted_ms.max(head.history.due_ms));
         AttemptTerms {
-            time_limit: duration(head.options.limits.close),
-            heartbeat: duration(head.options.limits.beat),
+            time_limit: duration(head.options.timeouts.start_to_close_ms),
+            heartbeat: duration(head.options.timeouts.heartbeat_ms),
             is_last,
-            runs_once: head.options.max == Some(1),
+            runs_once: head.options.max_attempts == Some(1),
             may_run_through_outage: head.may_run_through_outage(),
             is_suspect,
             needs_own_process: head.needs_own_process(),

@@ -35,7 +35,7 @@ pub enum Handover {
 impl Entry {
     /// Returns how long the task may wait for the host. Its time limits run meanwhile.
     fn handover_timeout(&self, is_first: bool) -> Duration {
-        let timeout = delivery_timeout(self.held_task.head.options.limits);
+        let timeout = delivery_timeout(self.held_task.head.options.timeouts);
         if self.held_task.head.is_ordinary() {
             HANDOVER_TIMEOUT
         } else if is_first {

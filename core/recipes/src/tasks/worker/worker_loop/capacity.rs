@@ -89,15 +89,15 @@ impl WorkerLoop {
     pub(super) fn head(&self, capacity: u32) -> WorkerHead {
         WorkerHead {
             prefetch: self.held_tasks.read(TaskTable::prefetch_depth),
-            lingering: self.held_tasks.lingering_keys(),
+            lingering_keys: self.held_tasks.lingering_keys(),
             lingering_tasks: if is_planted(&self.client, Failpoint::HideCancelledHandlers) {
                 Vec::new()
             } else {
                 self.held_tasks.lingering_tasks()
             },
-            marks: self.held_tasks.outlasts_outages.load(Ordering::Relaxed),
+            handles_marks: self.held_tasks.outlasts_outages.load(Ordering::Relaxed),
             isolates: self.held_tasks.isolates.load(Ordering::Relaxed),
-            exclusive: self.held_tasks.exclusive.borrow().clone(),
+            exclusive_slots: self.held_tasks.exclusive.borrow().clone(),
             ..self.options.head(capacity)
         }
     }

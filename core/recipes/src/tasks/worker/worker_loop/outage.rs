@@ -29,7 +29,7 @@ fn outage_settlement(head: &TaskHead) -> Option<Settlement> {
     if head.may_run_through_outage() {
         return None;
     }
-    if head.options.max != Some(1) {
+    if head.options.max_attempts != Some(1) {
         return Some(Settlement::Returned);
     }
     let reason = "stopped during an outage because of max_running, skip_overlap or its key, and \

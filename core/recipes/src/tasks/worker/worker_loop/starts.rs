@@ -48,7 +48,7 @@ pub(super) struct StartWriter {
 impl StartWriter {
     pub(super) fn new(inherited: StartRecord, version: i32) -> StartWriter {
         StartWriter {
-            through: inherited.through,
+            through: inherited.through_czxid,
             inherited,
             version,
             unstarted: FxHashMap::default(),
@@ -109,12 +109,13 @@ impl StartWriter {
     /// A record covers every assignment up to a czxid, so it must list the older ones that have
     /// not started as exceptions.
     fn record_with(&self, started: &[AssignmentKey]) -> StartRecord {
-        let through = started.last().map_or(self.through, |(czxid, _)| self.through.max(*czxid));
+        let through_czxid =
+            started.last().map_or(self.through, |(czxid, _)| self.through.max(*czxid));
         let skipped = self.unstarted.iter().filter(|&(task, czxid)| {
-            *czxid <= through && started.binary_search(&(*czxid, task.clone())).is_err()
+            *czxid <= through_czxid && started.binary_search(&(*czxid, task.clone())).is_err()
         });
         let except = skipped.map(|(task, _)| task.to_string()).collect();
-        StartRecord { through, except }
+        StartRecord { through_czxid, except }
     }
 
     pub(super) fn finish(&mut self, outcome: &StartOutcome) {

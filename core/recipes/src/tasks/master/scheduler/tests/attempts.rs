@@ -11,7 +11,7 @@ const APART: Duration = Duration::from_secs(60);
 
 /// Makes a task a suspect with another attempt left after this one.
 fn survivor(ready: &mut Ready) {
-    ready.head.scheduling.apart = APART.as_millis() as u64;
+    ready.head.scheduling.keep_apart_ms = APART.as_millis() as u64;
     ready.head.attempt = 2;
 }
 
@@ -24,7 +24,7 @@ pub(super) fn suspect(ready: &mut Ready) {
 fn failed_on(workers: &'static [&str]) -> impl Fn(&mut Ready) {
     move |ready| {
         ready.head.history.failed_on = workers.iter().map(|worker| (*worker).to_owned()).collect();
-        ready.head.scheduling.from =
+        ready.head.scheduling.last_worker =
             ready.head.history.failed_on.last().cloned().unwrap_or_default();
     }
 }
@@ -87,7 +87,7 @@ pub(super) fn scheduler_with_offers() -> Scheduler {
 #[test]
 fn only_the_unstarted_offer_is_withdrawn() {
     let mut scheduler = scheduler_with_offers();
-    scheduler.add(1..=2, |ready| ready.head.options.limits.close = 0);
+    scheduler.add(1..=2, |ready| ready.head.options.timeouts.start_to_close_ms = 0);
     assert_eq!(scheduler.step(), "1a 2a");
     let worker = "a".to_owned();
     let mut out = Vec::new();
@@ -106,7 +106,7 @@ fn only_the_unstarted_offer_is_withdrawn() {
 #[test]
 fn deadline_runs_from_the_start_of_the_attempt() {
     let mut scheduler = scheduler_with_offers();
-    scheduler.add([1], |ready| ready.head.options.limits.close = 1_000);
+    scheduler.add([1], |ready| ready.head.options.timeouts.start_to_close_ms = 1_000);
     assert_eq!(scheduler.step(), "1a");
     assert_eq!(scheduler.wait(Duration::from_secs(2)), []);
     scheduler.on_event(QueueNode::Assignments("a".into()), EventKind::DataChanged, &mut Vec::new());
@@ -119,7 +119,7 @@ fn deadline_runs_from_the_start_of_the_attempt() {
 #[test]
 fn offer_is_looked_up_only_once() {
     let mut scheduler = scheduler_with_offers();
-    scheduler.add(1..=2, |ready| ready.head.options.limits.close = 1_000);
+    scheduler.add(1..=2, |ready| ready.head.options.timeouts.start_to_close_ms = 1_000);
     assert_eq!(scheduler.step(), "1a 2a");
     for (through, unknown) in [(1, &[1, 2][..]), (2, &[])] {
         let written = QueueNode::Assignments("a".into());
@@ -136,7 +136,7 @@ fn offer_is_looked_up_only_once() {
 fn lookup_of_an_earlier_offer_does_not_start_the_deadline() {
     let mut scheduler = scheduler_with_offers();
     let offer = |scheduler: &mut Scheduler| {
-        scheduler.add([1], |ready| ready.head.options.limits.close = 1_000);
+        scheduler.add([1], |ready| ready.head.options.timeouts.start_to_close_ms = 1_000);
         assert_eq!(scheduler.step(), "1a");
     };
     offer(&mut scheduler);
@@ -438,7 +438,7 @@ fn retry_takes_any_worker_before_its_start_deadline() {
     assert_eq!(scheduler.step(), "1b");
     scheduler.add([2], |ready| {
         failed_on(&["a"])(ready);
-        ready.head.options.limits.start = 4_000;
+        ready.head.options.timeouts.schedule_to_start_ms = 4_000;
     });
     scheduler.wait(Duration::from_millis(1_999));
     assert_eq!(scheduler.step(), "");

@@ -116,7 +116,7 @@ fn payloads_are_read_ahead_in_the_order_of_turns() {
     for limit in [None, Some(super::limits::running("api", 1_000))] {
         let edit = |ready: &mut Ready| {
             ready.payload = payload.clone();
-            ready.head.options.fair = (ready.task.sequence() / 250).to_string();
+            ready.head.options.fairness_key = (ready.task.sequence() / 250).to_string();
             ready.limit.clone_from(&limit);
         };
         let mut scheduler = scheduler(&[("a", 1_000)], 0);

@@ -11,7 +11,7 @@ fn after_first(ready: &mut Ready) {
 
 /// Returns a scheduler in which task 1 is assigned, and task 2 waits for it.
 fn with_dependent(edit: impl Fn(&mut Ready)) -> Scheduler {
-    let head = WorkerHead { capacity: 2, links: true, ..WorkerHead::default() };
+    let head = WorkerHead { capacity: 2, runs_links: true, ..WorkerHead::default() };
     let mut scheduler = scheduler(&[("a", 2)], 1);
     scheduler.on_worker_read("a", Some(head), &mut Vec::new());
     assert_eq!(scheduler.assigned(), [1]);
@@ -29,11 +29,15 @@ fn finish_first(scheduler: &mut Scheduler) {
 
 #[test]
 fn dependent_is_assigned_without_another_read() {
-    let mut scheduler = with_dependent(|ready| ready.head.history.submitted = 1_000);
+    let mut scheduler = with_dependent(|ready| ready.head.history.submitted_ms = 1_000);
     scheduler.set_now(scheduler.now + Duration::from_secs(7));
     finish_first(&mut scheduler);
     let (number, _, ready) = scheduler.assignments().remove(0);
-    assert_eq!((number, ready.head.history.due), (2, 8_000), "it is due from the end of its input");
+    assert_eq!(
+        (number, ready.head.history.due_ms),
+        (2, 8_000),
+        "it is due from the end of its input"
+    );
 }
 
 #[test]

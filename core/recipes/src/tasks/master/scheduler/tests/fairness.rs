@@ -34,8 +34,8 @@ impl Shop {
         for key in keys.chars() {
             self.scheduler.submit(self.keys.len() as u32, |ready| {
                 ready.head.options.needs = Needs::new(function, &[]);
-                ready.head.options.fair = key.to_string().replace('-', "");
-                ready.head.options.limit.clone_from(&self.limit);
+                ready.head.options.fairness_key = key.to_string().replace('-', "");
+                ready.head.options.key_limit.clone_from(&self.limit);
                 ready.limit.clone_from(&self.limit);
                 edit(&mut ready.head);
             });
@@ -169,7 +169,7 @@ fn returned_task_does_not_wait_behind_the_backlog_of_its_key() {
     shop.scheduler.on_event(assignment, EventKind::Deleted, &mut Vec::new());
     shop.scheduler.add([0], |ready| {
         ready.head.options.needs = Needs::new("f", &[]);
-        ready.head.options.fair = "a".to_owned();
+        ready.head.options.fairness_key = "a".to_owned();
     });
     assert_eq!(shop.scheduler.step(), "0w");
 }
@@ -180,7 +180,7 @@ fn retried_dead_letters_take_turns() {
     let last = LastFailure { cause: Cause::Failed, reason: String::new(), trace: String::new() };
     shop.submit_with("f", "aaa", |head| {
         head.scheduling.turn = 1;
-        head.history.last = Some(last.clone());
+        head.history.last_failure = Some(last.clone());
     });
     shop.submit("f", "bb");
     assert_eq!(shop.run(5), "ababa");

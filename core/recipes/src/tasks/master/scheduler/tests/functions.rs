@@ -14,7 +14,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 fn of(function: &str) -> impl Fn(&mut Ready) {
     |ready| {
         ready.head.options.needs = Needs::new(function, &[]);
-        ready.head.options.limits.close = 0;
+        ready.head.options.timeouts.start_to_close_ms = 0;
     }
 }
 

@@ -23,7 +23,9 @@ fn per_minute(max_starts: u32) -> Arc<KeyLimit> {
 }
 
 fn with(limit: &Arc<KeyLimit>) -> impl Fn(&mut Ready) {
-    |ready| (ready.limit, ready.head.options.limits.close) = (Some(Arc::clone(limit)), 0)
+    |ready| {
+        (ready.limit, ready.head.options.timeouts.start_to_close_ms) = (Some(Arc::clone(limit)), 0)
+    }
 }
 
 impl Scheduler {
@@ -34,8 +36,8 @@ impl Scheduler {
     }
 
     fn report_lingering(&mut self, keys: &[&str]) {
-        let lingering = keys.iter().map(|key| (*key).to_owned()).collect();
-        let head = WorkerHead { capacity: 9, lingering, ..WorkerHead::default() };
+        let lingering_keys = keys.iter().map(|key| (*key).to_owned()).collect();
+        let head = WorkerHead { capacity: 9, lingering_keys, ..WorkerHead::default() };
         self.on_worker_read("a", Some(head), &mut Vec::new());
     }
 

@@ -50,9 +50,9 @@ fn describe(job: &Job, limits: &[Arc<KeyLimit>], ready: &mut Ready) {
     let options = &mut ready.head.options;
     options.needs = Needs::new(TASKS[job.pair.task], &[]);
     options.priority = job.pair.priority;
-    options.fair = job.pair.key.map(|key| key.to_string()).unwrap_or_default();
-    options.limit.clone_from(&ready.limit);
-    options.limits.close = 0;
+    options.fairness_key = job.pair.key.map(|key| key.to_string()).unwrap_or_default();
+    options.key_limit.clone_from(&ready.limit);
+    options.timeouts.start_to_close_ms = 0;
 }
 
 impl History {
