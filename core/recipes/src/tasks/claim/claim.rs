@@ -140,6 +140,7 @@ impl Claim {
             Arc::clone(&lost),
             receiver,
         ));
+
         Claim {
             task: held_task.task.clone(),
             payload: held_task.payload.clone(),

@@ -163,6 +163,7 @@ impl Dispatcher {
             vanished: BTreeSet::new(),
             spread: 1,
         };
+
         let client = client.clone();
         let layout = layout.clone();
         tokio::spawn(async move { layout.keep_acl_fresh(&client, dispatcher.run()).await });
@@ -266,6 +267,7 @@ impl Dispatcher {
                 self.policy.on_published(worker, failing);
             }
         }
+
         for workers in self.policy.peers_to_read(&self.backlog, now).chunks(self.window()) {
             let reads = workers.iter().map(|worker| self.client.get(&self.layout.worker(worker)));
             for (worker, read) in workers.iter().zip(join_all(reads).await) {
@@ -284,6 +286,7 @@ impl Dispatcher {
         if !is_alive {
             self.fail_requests(&session_ended_error(state));
         }
+
         let has_demand = !self.requests.is_empty();
         let vanished = self.vanished.first().map(|(at, _)| *at);
         let resume = self.has_more_to_read.then(Instant::now);
@@ -292,6 +295,7 @@ impl Dispatcher {
         let timer = timers.flatten().min().filter(|_| has_demand);
         let needs_clock = self.backlog.needs_clock() && has_demand;
         let hidden = self.hidden.as_mut().filter(|_| has_demand && is_alive).map(HiddenTasks::next);
+
         tokio::select! {
             request = self.inbox.recv() => match request {
                 Some(request) => self.requests.push(request),
@@ -359,12 +363,15 @@ impl Dispatcher {
         while let Some(ended) = self.pending_claims.next().await {
             self.on_claim_outcome(ended);
         }
+
         let client = &self.client;
         let layout = &self.layout;
         // The first listing follows a registration, which has revealed the servers' time.
         if std::mem::replace(&mut self.has_listed, true) {
             refresh_server_time(client, layout).await;
         }
+
+        // The watches precede the listing, so that no change falls between the two.
         if self.watches.is_empty() {
             let tree = |path: String| client.add_watch(&path, AddWatchMode::PersistentRecursive);
             let mut watches = Vec::new();
@@ -377,10 +384,12 @@ impl Dispatcher {
             }
             self.watches.extend(try_join_all(watches).await?);
         }
+
         let hidden = HiddenTasks::start(client, layout).await?;
         // The `cversion` includes these events already.
         self.handle_queued_events();
         self.hidden = Some(hidden);
+
         let client = &self.client;
         let layout = &self.layout;
         let paused = client.exists(&layout.paused());
@@ -390,10 +399,12 @@ impl Dispatcher {
         self.is_paused = paused.await?.is_some();
         let paused_workers = none_if_missing(paused_workers.await)?.unwrap_or_default().0;
         self.paused_workers = paused_workers.into_iter().map(|worker| (worker, false)).collect();
+
         let since_promotion = 1 + self.random() as u32 % PROMOTION_INTERVAL;
         self.backlog = Backlog::new(self.window(), CACHE_BYTES, since_promotion);
         self.graph = Graph::default();
         self.backlog.insert_listing(&self.client, &self.layout).await?;
+
         let parents = parents.await?.0;
         let workers = BTreeSet::from_iter(workers.await?.0);
         let now = Instant::now();
@@ -411,7 +422,9 @@ impl Dispatcher {
 
     fn handle_event(&mut self, event: WatchEvent) {
         let node = self.layout.parse_path(&event.path);
-        if let Some(node) = node.as_ref().filter(|_| self.follows_results) {
+        if self.follows_results
+            && let Some(node) = &node
+        {
             self.graph.on_event(node, event.kind, Instant::now());
         }
         if let Some(QueueNode::Task(_)) = &node
@@ -419,6 +432,7 @@ impl Dispatcher {
         {
             hidden.on_event(&event);
         }
+
         match (node, event.kind) {
             // A watch has overflowed, so events are missing.
             (_, EventKind::PersistentWatchRemoved) => self.watches.clear(),
@@ -473,6 +487,7 @@ impl Dispatcher {
                     self.backlog.on_task_read(&task, generation, None, Instant::now());
                 }
             }
+
             let ahead = (LOOKAHEAD_BYTES / self.backlog.average_size().max(1)).clamp(1, LOOKAHEAD);
             let needs_more = self.requests.iter().any(|request| {
                 !request.reply.is_closed()
@@ -487,6 +502,7 @@ impl Dispatcher {
                 self.has_more_to_read |= self.watches.is_empty();
                 return Ok(());
             }
+
             read_count += wanted.len();
             let reads = wanted.iter().map(|(task, generation)| {
                 let read = bulk::get(client, &layout.task(task));
@@ -504,6 +520,7 @@ impl Dispatcher {
                 if let Some(ready) = &ready {
                     self.warn_once_of_limit(ready);
                 }
+
                 if !self.follows_results
                     && ready
                         .as_ref()

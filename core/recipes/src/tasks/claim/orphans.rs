@@ -26,6 +26,7 @@ pub(super) async fn reclaim_orphans(
 ) -> Result<(), Error> {
     let listed = client.get_children(&layout.assignments(worker)).await;
     let Some((names, _)) = none_if_unreadable(listed)? else { return Ok(()) };
+
     let path = layout.worker(worker);
     let (mut guard, keep) = match since {
         Some(czxid) => (vec![MultiOp::Check { path, version: -1 }], Keep::Since(czxid)),
@@ -36,6 +37,7 @@ pub(super) async fn reclaim_orphans(
             (vec![create, MultiOp::Delete { path, version: -1 }], Keep::Nothing)
         }
     };
+
     for task in names.iter().filter_map(|name| TaskId::parse(name)) {
         let guard = guard.clone();
         let failure = vanished_failure(worker, DEFAULT_MAX_ATTEMPTS);
@@ -52,6 +54,7 @@ pub(super) async fn reclaim_orphans(
             Ok(_) => {}
         }
     }
+
     if since.is_some() {
         return Ok(());
     }

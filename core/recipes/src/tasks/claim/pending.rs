@@ -67,10 +67,12 @@ impl PendingClaim {
             MultiOp::Delete { path: self.layout.task(&self.task), version: ready.version },
         ];
         ops.extend(creator.assignment_ops(path.clone(), &head, &payload));
+
         let is_paced = bulk::is_paced(&ops);
         let written = bulk::multi(&self.client, ops);
         // The reads would overtake a write that waits for room.
         let verified = (!is_paced).then(|| self.verify(&path));
+
         async move {
             let PendingClaim { client, layout, worker, task, .. } = &self;
             let sent = async {
@@ -87,6 +89,7 @@ impl PendingClaim {
                 }
                 Err(error) => return self.handle_rejection(error).await,
             };
+
             let Some(stat) = assigned else { return Ok(ClaimOutcome::NotApplied) };
             let held_task = HeldTask::new(layout, worker, task, (head, payload), &stat);
             if registered.is_none_or(|found| found.czxid != self.registration.czxid()) {
@@ -95,6 +98,7 @@ impl PendingClaim {
                 held_task.settle(client, &Settlement::Returned).await?;
                 return Ok(ClaimOutcome::Unregistered);
             }
+
             let mut payload = held_task.payload.clone();
             if held_task.has_placeholders() {
                 match Box::pin(held_task.resolve_payload(client, FxHashMap::default())).await {
@@ -106,6 +110,7 @@ impl PendingClaim {
                     }
                 }
             }
+
             let held_task = held_task.batched(&self.batcher);
             let PendingClaim { client, registration, ticket, in_transit, .. } = self;
             let mut claim = Claim::new(&client, held_task, registration, ticket, in_transit);

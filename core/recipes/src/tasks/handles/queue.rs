@@ -284,6 +284,8 @@ impl TaskQueue {
             return;
         }
         *last_check = Some(now);
+
+        // The pending check must not keep the queue and its client alive.
         let inner = Arc::downgrade(&inner);
         let task = task.clone();
         tokio::spawn(async move {
@@ -449,13 +451,16 @@ impl TaskQueue {
         let counts = retry_on_disconnect(client, || self.counts()).await?;
         read_server_time(client, layout).await;
         let is_paused = self.is_paused().await?;
+
         let StateCounts { states, due_since_ms, .. } =
             StateReader::new(client, layout).count_unfinished(REPORT_SAMPLE_BYTES).await?;
         let age = |since_ms| u64::try_from(now(client).saturating_sub(since_ms)).unwrap_or(0);
         let oldest_waiting_ms = due_since_ms.map(age);
+
         let ResultSample { waited, worked, total_bytes: done_bytes } =
             retry_on_disconnect(client, || sample_results(client, layout)).await?;
         let dead_bytes = retry_on_disconnect(client, || dead_bytes(client, layout)).await?;
+
         let metrics = QueueMetrics {
             counts,
             is_paused,

@@ -155,11 +155,14 @@ impl ResultFollower {
     async fn watch(&mut self) -> Result<(), Error> {
         let mut states = self.client.states();
         states.mark_unchanged();
+
+        // The watches precede the listing, so that no record falls between the two.
         let mode = AddWatchMode::PersistentRecursive;
         let mut done = self.client.add_watch(&self.layout.results(), mode).await?;
         let mut dead = self.client.add_watch(&self.layout.dead(), mode).await?;
         let mut reads = Reads::new();
         self.list().await?;
+
         let sender = self.sender.clone();
         loop {
             while reads.len() < window(&self.client, MAX_IN_FLIGHT)
@@ -167,6 +170,7 @@ impl ResultFollower {
             {
                 reads.push(self.read(found));
             }
+
             // Events are handled while the reader is slow. Otherwise they would pile up in the
             // watches, even for results that have been deleted again.
             let deliverable = async { Some((sender.reserve().await.ok()?, reads.next().await?)) };

@@ -121,6 +121,7 @@ impl Inspector<'_> {
         let Some(id) = TaskId::parse(name) else { return 1 };
         let task = FoundTask::new(id, TaskState::Waiting, String::new(), data, stat);
         count.has_keys |= !task.head.options.key.is_empty();
+
         let inputs = self.inputs_until_pending(&task);
         match classify(&task, &Facts { now_ms, inputs, holder: None }) {
             Standing::Blocked { .. } => count.blocked += 1,
@@ -140,6 +141,7 @@ impl Inspector<'_> {
             }
             _ => {}
         }
+
         1 + inputs.done + usize::from(inputs.pending.is_some())
     }
 
@@ -179,7 +181,9 @@ impl Inspector<'_> {
         let paused = count.paused.min(waiting - delayed - blocked);
         let due = waiting - delayed - blocked - paused;
         let mut age_ms = 0;
-        if let Some(oldest) = count.oldest.as_ref().filter(|_| due > 0) {
+        if due > 0
+            && let Some(oldest) = &count.oldest
+        {
             // Once the task has left, its age must not grow while the next count is pending.
             let znode = self.tree.get(&format!("{}/{}", self.layout.tasks(), oldest.name))?;
             let is_waiting = znode.is_some_and(|znode| znode.stat.czxid == oldest.czxid);

@@ -65,11 +65,13 @@ impl JobView {
         let name = found.function().to_owned();
         let due_ms = found.due_ms().unwrap_or(0);
         let inputs = found.dependencies().iter().map(|input| input.expand().to_string()).collect();
+
         let FoundTask { id, head, worker, payload, ended_ms, .. } = found;
         let cause = head.history.last_failure.as_ref().map(|last| last.cause);
         let error_type = head.history.error_type().to_owned();
         let (reason, trace) =
             head.history.last_failure.map(|last| (last.reason, last.trace)).unwrap_or_default();
+
         JobView {
             payload: payload.and_then(|(data, bytes)| (data.len() == bytes).then_some(data)),
             id: id.to_string(),

@@ -47,6 +47,7 @@ impl Inspector<'_> {
             is_paused: self.has_marker(&self.layout.paused()),
             ..QueueLoad::default()
         };
+
         let mut budget = MAX_ASSIGNMENTS_READ as u64;
         for (worker, parent) in self.all_children(&self.layout.assign())? {
             let holder = self.holder(&worker);
@@ -71,7 +72,7 @@ impl Inspector<'_> {
     ) -> Result<(), Error> {
         let facts = Facts { holder: Some(holder), ..Facts::default() };
         for (name, znode) in self.all_children(&self.layout.assignments(worker))? {
-            let Some((id, znode)) = TaskId::parse(&name).zip(znode) else { continue };
+            let (Some(id), Some(znode)) = (TaskId::parse(&name), znode) else { continue };
             let task =
                 FoundTask::new(id, TaskState::Assigned, String::new(), znode.data, znode.stat);
             match classify(&task, &facts) {

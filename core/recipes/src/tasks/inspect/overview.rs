@@ -99,7 +99,7 @@ impl FailureGroup {
 /// Returns the error of a job that has failed, or that waits for another attempt after a failure.
 fn current_error(job: &FoundTask, state: JobState) -> Option<&str> {
     let is_failing = matches!(state, JobState::Failed | JobState::Delayed | JobState::Waiting);
-    is_failing.then(|| job.error_name()).flatten()
+    if is_failing { job.error_name() } else { None }
 }
 
 impl Inspector<'_> {
@@ -114,6 +114,7 @@ impl Inspector<'_> {
         let places = selection.places();
         let context = self.wait_context(places.first().copied().unwrap_or(TaskState::Done))?;
         let mut scan = RecordCursor::new(self, places, after, true);
+
         let mut tasks = BTreeMap::<String, TaskCounts>::new();
         let mut failures = BTreeMap::new();
         while tasks.len() + failures.len() < MAX_ENTRIES
@@ -125,6 +126,7 @@ impl Inspector<'_> {
             if state == JobState::Waiting && entry.wait.is_none() {
                 entry.wait = self.wait_reason(&job, &context);
             }
+
             let Some(error) = current_error(&job, state) else { continue };
             let group = failures.entry((task.to_owned(), error.to_owned()));
             let group = group.or_insert_with_key(|(task, error)| FailureGroup {
@@ -135,6 +137,7 @@ impl Inspector<'_> {
             });
             group.add(&job, state);
         }
+
         Ok(Overview {
             tasks: tasks.into_iter().map(|(task, counts)| TaskCounts { task, ..counts }).collect(),
             failures: failures.into_values().collect(),

@@ -63,12 +63,12 @@ impl QueueTotals {
             && self.restore_zxids == earlier.restore_zxids
             && is_same(&self.results, &earlier.results)
             && is_same(&self.dead, &earlier.dead);
-        is_continued.then(|| {
-            (
-                created_since(&self.results, &earlier.results),
-                created_since(&self.dead, &earlier.dead),
-            )
-        })
+        if !is_continued {
+            return None;
+        }
+        let done = created_since(&self.results, &earlier.results);
+        let dead = created_since(&self.dead, &earlier.dead);
+        Some((done, dead))
     }
 }
 

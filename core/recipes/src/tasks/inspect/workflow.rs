@@ -135,16 +135,19 @@ impl Inspector<'_> {
         let found = self.locate(root)?;
         let context = self.wait_context(TaskState::Waiting)?;
         let row = |id: &CompactId| Some(self.row(&self.member(*id)?, &context, PREVIEW));
+
         let members = self.members(root);
         let tasks = members.by_task();
         let step_count = tasks.len();
         let steps = tasks.into_iter().take(MAX_SHOWN).map(|(task, mut ids)| {
+            // Only the first jobs of a step are shown, so the most urgent ones come first.
             ids.sort_by_key(|id| {
                 URGENCY.iter().position(|state| *state == members.by_id[id].state)
             });
             let jobs = ids.iter().take(MAX_JOBS_PER_STEP).filter_map(row).collect();
             StepView { task: task.to_owned(), counts: members.count(&ids), jobs }
         });
+
         let first_failure = CompactId::of(root).and_then(|root| members.first_failure(root));
         Ok(WorkflowView {
             root: self.row(&found, &context, PREVIEW),
@@ -175,6 +178,7 @@ impl Inspector<'_> {
             if unread.is_empty() {
                 break;
             }
+
             for id in unread {
                 if members.by_id.len() + members.unavailable == MAX_MEMBERS {
                     return WorkflowJobs { is_truncated: true, ..members };
@@ -183,6 +187,7 @@ impl Inspector<'_> {
                     members.unavailable += 1;
                     continue;
                 };
+
                 let task = label(job.function());
                 let state = self.standing(&job).state();
                 workflow.add(&job, state);

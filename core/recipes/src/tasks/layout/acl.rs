@@ -273,6 +273,8 @@ impl Layout {
             },
             Found::Hidden => "the client may not copy the queue's ACL; grant it cdrwa there",
         };
+
+        // The default ACL exposes nothing if the client may not create and use a znode with it.
         for parent in [model, self.root()] {
             if !try_acl(client, parent, default).await?.is_some_and(|error| error.is(NoAuth)) {
                 return Ok(Some(AclVerdict::Exposed(reason)));

@@ -138,10 +138,11 @@ impl AssignmentRequests {
             Some(Decision::Pending) => true,
             Some(Decision::Declined) => asked.as_ref().is_some_and(|asked| asked.matches(free)),
         };
-        if let Some(asked) = asked.filter(|_| is_open) {
+        if is_open && let Some(asked) = asked {
             self.asked.insert(ready.task.clone(), asked);
             return Choice::Pending;
         }
+
         let workers: Arc<[FreeWorker]> = free.iter().map(FreeWorker::from).collect();
         let asked = OpenQuestion {
             generation: ready.generation,

@@ -85,7 +85,8 @@ impl ReceiptKeeper {
         use QueueNode::{Assignment, Dead, Result, Task};
         let (Task(task) | Assignment(_, task) | Result(task) | Dead(task)) = node else { return };
         let state = &mut *self.state();
-        if let Some(parent) = state.parents.get_mut(task).filter(|_| kind != EventKind::DataChanged)
+        if kind != EventKind::DataChanged
+            && let Some(parent) = state.parents.get_mut(task)
         {
             parent.is_missing = false;
             state.due.insert(task.clone());

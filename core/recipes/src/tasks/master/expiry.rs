@@ -287,9 +287,10 @@ impl<'a> Sweeper<'a> {
 
     /// Deletes a batch of the oldest records if there are too many. Returns `true` if more remain.
     async fn trim(&mut self) -> Result<bool, Error> {
-        let Some(max_count) = self.policy.max_count.filter(|_| self.may_exceed_count) else {
+        if !self.may_exceed_count {
             return Ok(false);
-        };
+        }
+        let Some(max_count) = self.policy.max_count else { return Ok(false) };
         let parent = self.kind.parent_path(&self.sweep.layout);
         let count = self.sweep.client.exists(&parent).await?.map_or(0, |stat| stat.num_children);
         let kept = self.pins.deferred(self.kind) + self.receipts.map_or(0, ReceiptKeeper::withheld);

@@ -99,6 +99,7 @@ impl FailedTasks {
         if client.exists(&layout.keep_ids()).await?.is_none() {
             return Ok(false);
         }
+
         if !self.state().is_listed {
             self.list(client, layout).await?;
         }
@@ -106,9 +107,11 @@ impl FailedTasks {
         for batch in unread.chunks(BATCH_LEN) {
             let paths = batch.iter().map(|(task, _)| layout.dead_letter(&task.expand()));
             let reads = join_all(paths.map(|path| bulk::get(client, &path))).await;
+
             let mut state = self.state();
             for (&(task, number), read) in batch.iter().zip(reads) {
                 match read {
+                    // The entry has changed during the read, so the reply may be outdated.
                     _ if state.unread.get(task) != Some(&number) => continue,
                     Ok(_) if is_planted(client, Failpoint::DropInputsOfFailed) => {}
                     Ok((data, stat)) => {

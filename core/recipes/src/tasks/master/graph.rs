@@ -427,6 +427,7 @@ impl Graph {
             }
             finding => finding,
         };
+
         match finding {
             Some(Finding::Done { age }) => self.on_done(task, now.minus(age)),
             None => self.postponed.add((now.plus(REJECTION_DELAY), task)),
@@ -448,6 +449,7 @@ impl Graph {
                     Ending::Dead => self.on_failed(task, now),
                     Ending::Missing | Ending::Unreadable => self.clear_failure(task),
                 }
+
                 let must_fail = |dependent: &Dependent| {
                     dependent.pending > 0
                         && !(ending == Ending::Dead && dependent.accepts_failure_of(task))

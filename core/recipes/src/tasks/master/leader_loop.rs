@@ -227,6 +227,7 @@ impl LeaderLoop<'_> {
         {
             expiries.receipts.track(&task);
         }
+
         let Some(node) = self.layout.parse_path(&event.path) else { return };
         expiries.receipts.on_event(&node, event.kind);
         match &node {

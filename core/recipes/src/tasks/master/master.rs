@@ -259,6 +259,7 @@ impl Candidacy {
                 () = wait_for_stop(&mut stopped) => None,
                 end = self.term(&mut leadership) => Some(end),
             };
+
             let was_leader = leadership.is_some();
             if let Some(leadership) = leadership {
                 // Resign, because a leftover candidate znode would block the next master.
@@ -274,6 +275,7 @@ impl Candidacy {
                     tokio::spawn(resigned);
                 }
             }
+
             let failed = match end {
                 None => break Ok(()),
                 Some(TermEnd::Deposed(reason)) => {
@@ -290,6 +292,7 @@ impl Candidacy {
                     Some(error)
                 }
             };
+
             let recovered = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => break Ok(()),
@@ -299,6 +302,7 @@ impl Candidacy {
                 break Err(error);
             }
         };
+
         self.events.close();
         match outcome {
             Err(error) if error.kind() == Closed => Ok(()),
@@ -315,6 +319,7 @@ impl Candidacy {
             Ok(creator) => creator.attach(&self.client),
             Err(error) => return TermEnd::Failed(error),
         };
+
         let mut queue = LockQueue::new(client, &self.layout.master(), MASTER);
         // This election protects none of the application's own data.
         queue.binds_writes = false;
@@ -326,6 +331,7 @@ impl Candidacy {
             Err(error) => return TermEnd::Failed(error),
         };
         self.events.push(MasterEvent::Elected { token: leadership.token() });
+
         let leading = LeaderLoop {
             client: &self.client,
             layout: &self.layout,

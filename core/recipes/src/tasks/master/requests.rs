@@ -484,6 +484,7 @@ impl<'a> Requests<'a> {
                     _ => Ok(()),
                 }
             };
+
             let concurrency = window(&client, MAX_CONCURRENT_DELETES);
             let mut deletes = stream::iter(workers).map(delete_one).buffer_unordered(concurrency);
             while let Some(deleted) = deletes.next().await {

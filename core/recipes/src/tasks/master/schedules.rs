@@ -144,6 +144,7 @@ impl<'a> Submitter<'a> {
         let found = bulk::get_sized(self.client, &path, &stat).await;
         let Some((data, stat)) = none_if_missing(found)? else { return Ok(Change::Removed) };
         let mut change = std::pin::pin!(wait_for_watch(self.client, watch));
+
         let mut record = match ScheduleRecord::read(&data, &stat) {
             Ok(record) => record,
             Err(reason) => {
@@ -151,15 +152,19 @@ impl<'a> Submitter<'a> {
                 return change.await.map(|()| Change::Modified);
             }
         };
+
         if previous == Change::Modified {
             // The schedule may have been written after a step of the clock that we have not seen.
             refresh_server_time(self.client, self.layout).await;
         }
+
         let due = tokio::select! {
             biased;
             change = &mut change => return change.map(|()| Change::Modified),
             due = self.wait_until_due(name, &mut record, stat.mtime) => due?,
         };
+
+        // Each due time writes the schedule once, which advances its version by one.
         for (count, due) in (0..).zip(due) {
             let version = stat.version.wrapping_add(count);
             if record.overlap() == Overlap::Skip
@@ -193,6 +198,7 @@ impl<'a> Submitter<'a> {
                 return Ok(due);
             }
             let Some(next) = next else { return std::future::pending().await };
+
             // If the clock goes back, there may be an earlier due time than `next`.
             while let now_ms = now(self.client)
                 && (planned_ms..next).contains(&now_ms)
@@ -212,6 +218,7 @@ impl<'a> Submitter<'a> {
                     }
                     None => {}
                 }
+
                 let remaining = Duration::from_millis(next.abs_diff(now_ms));
                 let wait = set_back
                     .next_check(Instant::now())

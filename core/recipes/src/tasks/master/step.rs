@@ -223,6 +223,7 @@ impl StepRunner {
             let age_ms = u64::try_from(now(client).saturating_sub(stat.ctime)).unwrap_or(0);
             Finding::Done { age: Duration::from_millis(age_ms) }
         };
+
         let task = task.expand();
         let found = async {
             if let Some(stat) = client.exists(&layout.result(&task)).await? {
@@ -239,6 +240,7 @@ impl StepRunner {
                 None => Finding::Ended(Ending::Missing),
             })
         };
+
         match found.await {
             Err(error) if error.is(NoAuth) => Ok(Finding::Ended(Ending::Unreadable)),
             found => found,

@@ -41,7 +41,10 @@ impl MemoryQueue {
     /// Returns `None` if another caller has since changed the task, or if the task has failed
     /// because it cannot receive the results of its inputs.
     pub fn start(&mut self, agenda: &mut Agenda, task: &TaskId) -> Option<Attempt> {
-        let (head, payload) = self.can_start(task).then(|| self.waiting_task(task))??;
+        if !self.can_start(task) {
+            return None;
+        }
+        let (head, payload) = self.waiting_task(task)?;
         let head = assigned_head(&head, self.now_ms);
         let path = self.layout.assignment(WORKER, task);
         self.write(agenda, task, self.creator.assignment_ops(path, &head, &payload));

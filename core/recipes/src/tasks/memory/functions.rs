@@ -86,10 +86,8 @@ impl MemoryQueue {
 
     /// Ends the delay of a task like [`crate::TaskQueue::run_now`].
     pub fn run_now(&mut self, agenda: &mut Agenda, task: &TaskId) -> bool {
-        let Some((found, (mut head, payload))) = self.found(task).zip(self.waiting_task(task))
-        else {
-            return false;
-        };
+        let Some(found) = self.found(task) else { return false };
+        let Some((mut head, payload)) = self.waiting_task(task) else { return false };
         let was_delayed = end_delay(&mut head, &found.stat, self.now_ms);
         if was_delayed {
             let write = MultiOp::set(self.layout.task(task), encode(&head, &payload), -1);

@@ -187,11 +187,12 @@ impl MemoryQueue {
     pub(super) fn write(&mut self, agenda: &mut Agenda, task: &TaskId, ops: Vec<MultiOp>) {
         let written = ops.into_iter().rev().find_map(|op| match op {
             MultiOp::Create { path, data, .. } | MultiOp::SetData { path, data, .. } => {
-                self.layout.parse_path(&path).zip(data)
+                Some((self.layout.parse_path(&path)?, data?))
             }
             _ => None,
         });
         let Some((node, data)) = written else { return };
+
         let previous = self.tasks.remove(task);
         let (mut token, progress) =
             previous.map_or((0, None), |entry| (entry.token, entry.progress));
@@ -208,6 +209,7 @@ impl MemoryQueue {
             _ => (Location::Waiting(data, stat), progress),
         };
         self.tasks.insert(task.clone(), StoredTask { record, token, progress, skipped: None });
+
         self.graph.on_event(&node, EventKind::Created, self.instant);
         if self.track(task) {
             agenda.ready.push_back(task.clone());

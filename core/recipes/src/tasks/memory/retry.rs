@@ -19,10 +19,12 @@ impl MemoryQueue {
         while let Some(next) = causes.next_reads(1).pop() {
             causes.add(next, self.fate(&next.expand()));
         }
+
         let mut failed_by = HashMap::<_, Vec<_>>::new();
         for letter in self.tasks.keys().filter_map(|task| self.dead_task(task)) {
             failed_by.entry(letter.head.failed_input).or_default().push(letter.task);
         }
+
         let origins = causes.origins().into_iter();
         let mut todo: VecDeque<_> =
             origins.map(|(id, origin)| (id.expand(), origin.drops_output)).collect();
@@ -38,6 +40,7 @@ impl MemoryQueue {
             todo.extend(dependents.into_iter().map(|dependent| (dependent, false)));
             revived.insert(next);
         }
+
         self.follow_dependencies(agenda);
         revived
     }

@@ -48,22 +48,25 @@ impl MemoryQueue {
             if let Some(holder) = &holder {
                 head.options.check_key_holder(holder)?;
             }
+
+            // A repeated submission is accepted even if its inputs have been deleted since.
             let is_repeated = self.receipts.contains_key(&head.id) || holder.is_some();
-            let mut inputs = head.awaited().into_iter().filter(|_| !is_repeated);
             let outputs = head.options.links.outputs();
             let is_missing = |input: &CompactId| {
                 let is_enough = self.expired.contains(&input.expand()) && !outputs.contains(input);
                 !is_enough && self.record(&input.expand()).is_none()
             };
-            if let Some(input) = inputs.find(is_missing) {
+            if !is_repeated && let Some(input) = head.awaited().into_iter().find(is_missing) {
                 return Err(invalid_argument(missing_input(input)).with_path(self.layout.root()));
             }
+
             let mut expired = head.options.links.inputs();
             expired.retain(|input| self.expired.contains(&input.expand()));
             head.options.links = head.options.links.without_after(&expired);
             check_payload_of_batch(&self.layout, index, count, &payload, MAX_PAYLOAD)?;
             unstored.push_back(NewTask { head, payload, policy });
         }
+
         agenda.batch = Some(PendingBatch { unstored, stored: Vec::new(), order });
         Ok(())
     }

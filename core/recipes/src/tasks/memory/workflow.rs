@@ -16,7 +16,9 @@ impl MemoryQueue {
         let mut has_cancelled = self.cancel(agenda, task, reason);
         let mut demand = Demand::default();
         for task in self.tasks.keys() {
-            if let Some((id, (head, _))) = CompactId::of(task).zip(self.waiting_task(task)) {
+            if let Some(id) = CompactId::of(task)
+                && let Some((head, _)) = self.waiting_task(task)
+            {
                 demand.add(id, &head);
             }
         }

@@ -152,7 +152,7 @@ pub(crate) struct Deadlines {
 }
 
 fn after(from: Instant, ms: u64) -> Option<Instant> {
-    (ms > 0).then(|| from.checked_add(Duration::from_millis(ms))).flatten()
+    if ms == 0 { None } else { from.checked_add(Duration::from_millis(ms)) }
 }
 
 impl Deadlines {
@@ -317,6 +317,7 @@ impl Deadlines {
             let Some(Tracked { worker, limits, stage, .. }) = self.tracked.get_mut(&task) else {
                 continue;
             };
+
             match stage {
                 Stage::Offered { check_at, withdraw_at, .. } => {
                     let watched = self.watched.entry(worker.clone()).or_default();
@@ -384,11 +385,13 @@ impl Deadlines {
         let (Some(found), Some(watched)) = (found, self.watched.get_mut(worker)) else {
             return (Vec::new(), Vec::new());
         };
+
         for (task, czxid) in found.czxids {
             if let Some(offer) = watched.get_mut(&task).filter(|offer| offer.is_looked_up) {
                 offer.czxid = Some(czxid);
             }
         }
+
         let mut started = Vec::new();
         let mut overdue = Vec::new();
         for (task, offer) in watched {
@@ -407,6 +410,7 @@ impl Deadlines {
                 }
             }
         }
+
         for (task, limits, age) in &started {
             self.start(task, worker, *limits, *age, now);
         }

@@ -161,9 +161,11 @@ impl Delays {
         let requested = Moment::from(requested);
         let received = Moment::from(received);
         let horizon = 2 * interval;
+
         let by_clock = self.by_clock.keys().take_while(|(at, _)| span(server_ms, *at) <= horizon);
         let by_timer = self.by_timer.keys().take_while(|(at, _)| *at <= received.plus(horizon));
         let near = by_clock.filter_map(|(_, task)| Some((timer_of(task)?, task))).chain(by_timer);
+
         let correct = |(before, task): (Moment, CompactId)| {
             let Anchor { at_ms, lead_s, lead_ms, is_relative } =
                 (*self.by_timer.get((before, task))?)?;
@@ -172,10 +174,14 @@ impl Delays {
             let is_late = before.since(timer) > TOLERANCE;
             let is_early = timer.since(before) > TOLERANCE && !is_relative;
             let due = DueTime { at_ms, wait: lead, is_relative };
-            (requested.plus(lead) > before && (is_late || is_early))
-                .then_some((task, before, timer, due))
+            if requested.plus(lead) > before && (is_late || is_early) {
+                Some((task, before, timer, due))
+            } else {
+                None
+            }
         };
         let corrections: Vec<_> = near.filter_map(correct).collect();
+
         let apply = |(task, before, timer, due)| {
             self.remove(task, before);
             self.insert(task, timer, Some(due), requested);

@@ -15,7 +15,10 @@ impl FoundTask {
     /// from before a retry does not count.
     pub(crate) fn error_name(&self) -> Option<&str> {
         let is_current = self.state() == TaskState::Dead || self.head.attempt > 1;
-        let cause = self.head.history.last_failure.as_ref().filter(|_| is_current)?.cause;
+        if !is_current {
+            return None;
+        }
+        let cause = self.head.history.last_failure.as_ref()?.cause;
         let error_type = self.head.history.error_type();
         Some(if error_type.is_empty() { cause.as_str() } else { error_type })
     }
@@ -36,6 +39,7 @@ pub(crate) fn pattern_of(message: &str) -> String {
     let mut quote = None;
     let mut previous = "";
     for word in line.split_whitespace() {
+        // A quotation can span several words, so `quote` stays set until its closing mark.
         let unclosed = match quote {
             Some(_) => Some(word),
             None => {
@@ -51,6 +55,7 @@ pub(crate) fn pattern_of(message: &str) -> String {
             }
             None => is_value(word) && !is_code(previous, word),
         };
+
         if !is_variable {
             pattern.push(word);
         } else if pattern.last() != Some(&WILDCARD) {
@@ -58,6 +63,7 @@ pub(crate) fn pattern_of(message: &str) -> String {
         }
         previous = word;
     }
+
     let mut pattern = pattern.join(" ");
     pattern.truncate(pattern.floor_char_boundary(MAX_PATTERN));
     pattern

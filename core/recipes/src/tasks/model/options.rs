@@ -462,6 +462,7 @@ impl TaskOptions {
         max_payload: usize,
     ) -> Result<TaskHead, Error> {
         self.check()?;
+
         let delayed = match self.delay_ms {
             0 => 0,
             delay => now_ms.saturating_add_unsigned(delay),
@@ -472,6 +473,7 @@ impl TaskOptions {
             delay_ms: if delayed > at { self.delay_ms } else { 0 },
             ..Scheduling::default()
         };
+
         let is_debounced = self.replace || self.key_lifetime()? == KeyUntil::Started;
         let options = StoredOptions {
             max_attempts: self.max_attempts,
@@ -499,6 +501,7 @@ impl TaskOptions {
             debounced: (is_debounced || self.key.is_some()).then_some(is_debounced),
             fairness_key: self.fairness_key.clone(),
         };
+
         Ok(TaskHead {
             attempt: 1,
             id: self.receipt.clone(),
@@ -624,6 +627,7 @@ impl TaskOptions {
             let message = format!("fairness_key has {length} bytes, the limit is {MAX_KEY}");
             return Err(invalid_argument(message));
         }
+
         if self.max_attempts == Some(0) {
             return Err(invalid_argument("max_attempts must be at least 1"));
         }
@@ -642,6 +646,7 @@ impl TaskOptions {
         if self.not_before_ms.is_some_and(|at| at < 0) {
             return Err(invalid_argument("not_before_ms must not be negative"));
         }
+
         self.name.as_deref().map_or(Ok(()), check_name)?;
         if self.on_failure.len() > MAX_NAME {
             let len = self.on_failure.len();

@@ -95,6 +95,7 @@ impl FoundTask {
             sequel: None,
             former_inputs: Vec::new(),
         };
+
         if let Err(reason) = found.read_record(&data) {
             found.head.history.last_failure =
                 Some(LastFailure { cause: Cause::Unreadable, reason, trace: String::new() });
@@ -155,6 +156,7 @@ impl FoundTask {
                 return Ok(());
             }
         };
+
         self.payload = Some((payload.clone(), payload.len()));
         Ok(())
     }

@@ -247,10 +247,12 @@ fn explain_due(
     let all = |test: fn(&RegisteredWorker) -> bool| {
         !capable.is_empty() && capable.iter().all(|worker| test(worker))
     };
+    // A statement about every worker needs the registrations of all of them.
     let knows_all = *registered <= MAX_WORKERS_READ;
     let has_limit = head.options.key_limit.is_some() || !restrictions.control.limit().is_empty();
     let reached_limit = restrictions.explain_limits(words, head);
     let has_handler = |worker: &&RegisteredWorker| head.awaits_handler([&worker.head].into_iter());
+
     if *is_paused {
         WaitReason::expected("the queue is paused")
     } else if restrictions.control.is_paused() {

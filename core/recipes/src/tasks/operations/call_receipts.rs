@@ -48,6 +48,7 @@ impl CallReceiptStore<'_> {
     /// Returns `CLAIM_LOST` if the parent can no longer submit tasks. Also fails if a request does.
     pub(crate) async fn look_up(&self, names: &[&str]) -> Result<Vec<Option<TaskId>>, Error> {
         let &CallReceiptStore { client, layout, parent } = self;
+        // An earlier attempt may have written its receipts through another server.
         let synced = client.sync(layout.root());
         let folder = client.exists(&layout.receipts_of(parent));
         none_if_missing(synced.await)?;
@@ -56,9 +57,11 @@ impl CallReceiptStore<'_> {
             Some(_) => return Err(self.ended_error()),
             None => self.open().await?,
         }
+
         let paths = names.iter().map(|name| layout.receipt(name)).collect();
         let mut receipts = read_each(client, paths, Client::get).await?;
         let parse = |data: &Bytes| str::from_utf8(data).ok().and_then(TaskId::parse);
+
         // A receipt that was created complete names a task that was found by its key. Deleting that
         // task does not delete the receipt.
         let adopted = names.iter().zip(&mut receipts).filter_map(|(name, receipt)| {
@@ -71,6 +74,9 @@ impl CallReceiptStore<'_> {
         let checks =
             stream::iter(checks).buffer_unordered(window(client, MAX_IN_FLIGHT).div_ceil(4));
         checks.try_collect::<()>().await?;
+
+        // A receipt is created together with its task, whose ID is only added afterwards. If that
+        // has not happened, the task has to be searched for.
         let mut incomplete = HashSet::new();
         let mut since = i64::MAX;
         for (name, receipt) in names.iter().zip(&receipts) {
@@ -81,6 +87,7 @@ impl CallReceiptStore<'_> {
         }
         let found = find_by_receipt(client, layout, incomplete, since).await?;
         self.record(found.iter().map(|(name, task)| (name.clone(), task.clone())).collect()).await;
+
         let task_of = |(name, receipt): (&&str, &Option<(Bytes, _)>)| {
             let task = parse(&receipt.as_ref()?.0).or_else(|| found.get(*name).cloned());
             task.or_else(|| TaskId::parse(DELETED_TASK))

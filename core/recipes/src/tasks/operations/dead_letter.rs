@@ -166,7 +166,7 @@ impl DeadTask {
         let options = self.head.task.as_deref().map(TaskOptions::from_head).unwrap_or_default();
         let options = options.into_submit_options();
         let DeadTask { task, head, payload, .. } = self;
-        let DeadHead { attempt, worker, cause, reason, trace, ended_ms: ended_ms, .. } = head;
+        let DeadHead { attempt, worker, cause, reason, trace, ended_ms, .. } = head;
         DeadLetter { task, attempt, worker, cause, reason, trace, ended_ms, payload, options }
     }
 }

@@ -139,10 +139,13 @@ impl DiscardLog {
             pending.numbers.extend(tasks.iter().map(TaskId::sequence));
             pending.written + pending.numbers.len()
         };
+
+        // Each writer takes all pending numbers, so an earlier one may have written ours.
         let _writer = self.writer.lock().await;
         if self.pending().written >= position || is_planted(client, Failpoint::SkipDiscards) {
             return Ok(());
         }
+
         let numbers = self.pending().numbers.clone();
         let outcome = retry_on_disconnect(client, || write(client, layout, &numbers)).await;
         let mut pending = self.pending();
@@ -155,6 +158,7 @@ impl DiscardLog {
             ),
             _ => {}
         }
+
         pending.numbers.drain(..numbers.len());
         pending.written += numbers.len();
         Ok(())

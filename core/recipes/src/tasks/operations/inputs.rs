@@ -113,6 +113,7 @@ pub(crate) async fn check_inputs(
     if !tasks.iter().any(|(head, _)| head.options.links.has_dependencies()) {
         return Ok(());
     }
+
     let mut client = client.clone();
     let mut backoff = Backoff::new();
     loop {
@@ -125,13 +126,16 @@ pub(crate) async fn check_inputs(
             }
             Ok(missing)
         };
+
         match Box::pin(check).await {
             Ok(Some(input)) => {
                 return Err(invalid_argument(missing_input(input)).with_path(layout.root()));
             }
             Ok(None) => {
-                for (head, _) in tasks.iter_mut().filter(|_| !expired.is_empty()) {
-                    head.options.links = head.options.links.without_after(&expired);
+                if !expired.is_empty() {
+                    for (head, _) in tasks.iter_mut() {
+                        head.options.links = head.options.links.without_after(&expired);
+                    }
                 }
                 return Ok(());
             }
@@ -157,6 +161,7 @@ async fn find_missing(
     if inputs.len() > 2 * CHECKED_AT_EACH_END {
         inputs.drain(CHECKED_AT_EACH_END..inputs.len() - CHECKED_AT_EACH_END);
     }
+
     let outputs: FxHashSet<_> =
         tasks.iter().flat_map(|(head, _)| head.options.links.outputs()).collect();
     let check = |input: &CompactId| {
@@ -169,6 +174,7 @@ async fn find_missing(
             Ok::<_, Error>((exists, is_expired))
         }
     };
+
     for inputs in inputs.chunks(window(client, MAX_IN_FLIGHT).div_ceil(4)) {
         let checks: Vec<_> = inputs.iter().map(check).collect();
         for (input, (exists, is_expired)) in inputs.iter().zip(try_join_all(checks).await?) {
@@ -282,6 +288,7 @@ impl HeldTask {
         results.retain(|_, result| check_json(result).is_ok());
         let mut inputs = self.head.options.links.outputs();
         inputs.retain(|input| !results.contains_key(input));
+
         let get = |input: CompactId| bulk::get(client, &self.layout.result(&input.expand()));
         let mut unsent = inputs.iter().copied();
         let mut in_flight = VecDeque::new();
@@ -293,6 +300,7 @@ impl HeldTask {
             {
                 in_flight.push_back((input, get(input)));
             }
+
             let Some((input, read)) = in_flight.pop_front() else { break };
             let mut read = read.await;
             if read.as_ref().is_err_and(|error| classify(error) == ErrorClass::Connection) {
@@ -304,6 +312,7 @@ impl HeldTask {
                 failed.push(input);
                 continue;
             }
+
             let (record, _) = read.map_err(|error| unreadable(input, error))?;
             let result = json_result(input, &record)?;
             bytes += result.len();
@@ -312,6 +321,7 @@ impl HeldTask {
             }
             results.insert(input, result);
         }
+
         let read = |input| async move {
             let find = || locate_failed(client, &self.layout, input);
             let found = retry_on_disconnect(client, find).await;

@@ -87,6 +87,7 @@ impl Reclaim<'_> {
             (_, Some(registered)) => registered.await?.map(|stat| stat.czxid),
             _ => None,
         };
+
         let Some(assigned) = none_if_unreadable(assigned.await)?.flatten() else {
             return Ok(Reclaimed::Gone);
         };
@@ -96,6 +97,7 @@ impl Reclaim<'_> {
         if self.failure.cause == Cause::Deadline && self.is_supervised(&assigned).await? {
             return Ok(Reclaimed::Started);
         }
+
         loop {
             let found = none_if_unreadable(bulk::get_sized(client, &path, &assigned).await)?;
             // The task may have been assigned to the same worker again.
@@ -108,6 +110,7 @@ impl Reclaim<'_> {
             {
                 return Ok(Reclaimed::Started);
             }
+
             let unstarted = self.check_unstarted(&data, &stat).await?;
             if unstarted.is_none() && matches!(self.keep, Keep::Started) {
                 return Ok(Reclaimed::Started);
@@ -119,6 +122,7 @@ impl Reclaim<'_> {
                     continue;
                 }
             }
+
             let mut ops = self.guard.clone();
             let is_started = unstarted.is_none();
             ops.extend(unstarted);
@@ -132,6 +136,8 @@ impl Reclaim<'_> {
                     }
                     return Ok(if is_started { Reclaimed::Returned } else { Reclaimed::Withdrawn });
                 }
+                // The start record or the assignment has changed. A conflict in the caller's guard
+                // is returned instead.
                 Err(error)
                     if (self.guard.len()..=delete_at).any(|at| is_conflict_at(&error, at)) => {}
                 Err(error) => return Err(error),
@@ -189,6 +195,7 @@ impl Reclaim<'_> {
                 } else {
                     Settlement::Returned
                 };
+
                 let held_task = HeldTask::new(layout, worker, task, (head, payload), stat);
                 let progress = held_task.head.scheduling.has_progress;
                 ops.extend(held_task.destination_ops(creator, &settlement, progress, now(client)));

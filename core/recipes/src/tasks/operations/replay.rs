@@ -46,6 +46,7 @@ pub(crate) async fn replay_many(
         Ok(false) => Vec::with_capacity(tasks.len()),
         Err(error) => return vec![Err(error); tasks.len()],
     };
+
     for tasks in tasks[outcomes.len()..].chunks(MAX_IN_FLIGHT) {
         let replays: Vec<_> =
             tasks.iter().map(|task| Replay { client, layout, discards, task }).collect();
@@ -57,11 +58,14 @@ pub(crate) async fn replay_many(
         let commits = replays.iter().zip(plans).map(|(replay, plan)| replay.commit(plan, since));
         outcomes.extend(join_all(commits).await);
     }
+
+    // The remaining tasks must keep their IDs, so they are retried instead.
     let kept = tasks.iter().zip(&outcomes).filter(|(_, outcome)| matches!(outcome, Ok(None)));
     let kept: Vec<_> = kept.map(|(task, _)| task.clone()).collect();
     let retried =
         if kept.is_empty() { Vec::new() } else { retry_many(client, layout, &kept).await };
     let mut retried = retried.into_iter();
+
     let finish = |(task, outcome): (&TaskId, Result<Option<TaskId>, Error>)| {
         if let Some(new) = outcome? {
             return Ok(new);
@@ -173,6 +177,7 @@ impl Replay<'_> {
                 Ok(task) => return Ok(Some(task)),
                 Err(error) => error,
             };
+
             *is_reply_lost |= error.outcome() == Outcome::MaybeApplied;
             match classify(&error) {
                 ErrorClass::Session => return Err(error),
@@ -182,6 +187,7 @@ impl Replay<'_> {
                     _ => return Err(error),
                 },
             }
+
             match self.reread(&plan.dead, &plan.head, since).await? {
                 ReplayState::Retry(dead) => {
                     *is_reply_lost = false;

@@ -140,8 +140,10 @@ impl RetentionSweep {
         let mut tasks = Vec::new();
         let mut deleted = Deleted::default();
         let mut backoff = Backoff::new();
+
         while !(tasks.is_empty() && listing.is_finished()) {
             let step = async {
+                // After a disconnect, the previous page is tried again.
                 if tasks.is_empty() {
                     tasks = listing.next(client).await?.unwrap_or_default();
                 }
@@ -157,6 +159,7 @@ impl RetentionSweep {
                 }
             }
         }
+
         let Deleted { count, rejection } = deleted;
         rejection.map_or(Ok(count), |error| Err(after_partial_write(error, count > 0)))
     }

@@ -196,6 +196,7 @@ impl<'a> Retry<'a> {
         let paths = || tasks.iter().map(|task| layout.dead_letter(task)).collect();
         let read = || read_each(client, paths(), Client::exists);
         let letters = retry_on_disconnect(client, read).await?;
+
         let latest = &LatestTasks::new(client, layout);
         let retries = tasks.iter().zip(letters).filter(|(_, letter)| matches!(letter, Some(None)));
         let retries = retries.filter_map(|(task, _)| CompactId::of(task)).map(|task| async move {
@@ -203,6 +204,7 @@ impl<'a> Retry<'a> {
         });
         let mut outcomes = stream::iter(retries.collect::<Vec<_>>())
             .buffer_unordered(window(client, 4 * MAX_IN_FLIGHT).div_ceil(4));
+
         while let Some((task, outcome)) = outcomes.next().await {
             match outcome? {
                 RetryOutcome::Revived => {
@@ -448,10 +450,10 @@ impl<'a> Retry<'a> {
         input: CompactId,
         range: Option<[CompactId; 2]>,
     ) -> Result<Vec<RetryCandidate>, Error> {
-        let Some([first, last]) = range.filter(|_| !is_planted(self.client, Failpoint::RetryAlone))
-        else {
+        let Some([first, last]) = range else { return Ok(Vec::new()) };
+        if is_planted(self.client, Failpoint::RetryAlone) {
             return Ok(Vec::new());
-        };
+        }
         let mut tasks = vec![first];
         if first != last {
             // In a bulk retry, full pages would list the same dead letters for every input.

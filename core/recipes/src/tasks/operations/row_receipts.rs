@@ -144,7 +144,9 @@ impl RowReceipts {
         let mut ops: Vec<_> =
             ancestors.into_iter().filter(is_new).map(|path| creation(creator, path)).collect();
         ops.extend(folders.into_iter().map(|folder| MultiOp::set(folder, "", -1)));
-        ops.extend(check.clone().filter(|_| !is_planted(client, Failpoint::IgnoreReceiptEpoch)));
+        if !is_planted(client, Failpoint::IgnoreReceiptEpoch) {
+            ops.extend(check.clone());
+        }
         let data = Bytes::from_static(if check.is_some() { HELD } else { b"" });
         ops.extend(paths.into_iter().map(|path| creator.persistent_op(path.clone(), data.clone())));
         ops

@@ -143,7 +143,9 @@ impl<'a> Scan<'a> {
     /// Returns the next tasks, each with the place where it was last seen, or `None` at the end.
     pub(crate) async fn next_page(&mut self) -> Result<Option<Vec<(TaskId, Place)>>, Error> {
         loop {
-            if let Some(only) = self.only.as_ref().filter(|_| !self.numbers.is_empty()) {
+            if !self.numbers.is_empty()
+                && let Some(only) = &self.only
+            {
                 let mut rest = only.range(self.numbers.clone()).copied();
                 let Some(first) = rest.next() else { return Ok(None) };
                 self.numbers = first..rest.next_back().unwrap_or(first) + 1;
@@ -151,12 +153,14 @@ impl<'a> Scan<'a> {
             if self.numbers.is_empty() {
                 return Ok(None);
             }
+
             let Page { tasks, numbers, .. } = self.list_exactly().await?;
             if self.is_descending {
                 self.numbers.end = numbers.start;
             } else {
                 self.numbers.start = numbers.end;
             }
+
             let is_wanted = |number: u64| {
                 numbers.contains(&number) && self.only.iter().all(|only| only.contains(&number))
             };
@@ -394,7 +398,9 @@ impl<'a> Scan<'a> {
         let mut tasks = Vec::new();
         while let Some(page) = listing.next(self.client).await? {
             tasks.extend(page);
-            if let Some(last) = tasks.last().filter(|_| listing.needs_request()) {
+            if let Some(last) = tasks.last()
+                && listing.needs_request()
+            {
                 let last = last.expand().sequence().clamp(start, end - 1);
                 let covered = if self.is_descending { last..end } else { start..last + 1 };
                 return Ok(ParentPage { tasks, numbers: covered, stat: *listing.stat() });

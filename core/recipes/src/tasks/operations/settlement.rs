@@ -329,6 +329,7 @@ impl HeldTask {
             head.scheduling.ordinary = is_return && self.head.is_unstarted_ordinary();
             head
         };
+
         match settlement {
             Settlement::Done(result) => {
                 let head = self.result_head(result, now_ms);
@@ -374,7 +375,7 @@ impl HeldTask {
             ended_ms: now_ms,
             keep_result_ms: head.options.keep_result_ms,
             name: name.to_owned(),
-            args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
+            args: if name.is_empty() { None } else { KeptArguments::of(&self.payload) },
             metadata: head.options.metadata.clone(),
             inputs: head.options.links.to_ranges(result.len()),
         }
@@ -595,7 +596,9 @@ impl HeldTask {
             match self.read_claim_status(client, settlement, state).await? {
                 ClaimStatus::Settled => {
                     // Unless a reply was lost, another client has ended the assignment.
-                    if let Some(letter) = letter.filter(|_| state.reply_lost) {
+                    if state.reply_lost
+                        && let Some(letter) = letter
+                    {
                         log_dead_letter(&self.layout, &self.task, &letter);
                     }
                     return Ok(());

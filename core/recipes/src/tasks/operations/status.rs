@@ -310,12 +310,16 @@ impl StateReader {
         let is_paused = paused.await?.is_some();
         let has_master = masters.await?.is_some_and(|stat| stat.num_children > 0);
         let mut ids = none_if_missing(ids.await)?.unwrap_or_default().0;
+
+        // The worker that could last run the function is read first and alone, because it usually
+        // makes reading the others unnecessary.
         let capable = client.session_local::<CapableWorkers>();
         let function = task.map_or("", |task| task.options.needs.function());
         ids.sort_unstable();
         if let Some(Ok(at)) = capable.lock().get(function).map(|id| ids.binary_search(id)) {
             ids.swap(0, at);
         }
+
         let unread: Vec<_> = ids.iter().take(MAX_WORKERS_READ).map(String::as_str).collect();
         let heads = HeadReader::default();
         let mut workers = Vec::new();
@@ -327,7 +331,7 @@ impl StateReader {
                 let Some(head) = head else { continue };
                 let task = task.filter(|task| task.options.needs.are_met_by(&head.abilities));
                 let mut is_paused = false;
-                if let Some(task) = task.filter(|_| !is_served) {
+                if !is_served && let Some(task) = task {
                     let marker =
                         none_if_unreadable(client.exists(&layout.paused_worker(id)).await)?;
                     is_paused = marker.flatten().is_some();
@@ -349,6 +353,7 @@ impl StateReader {
                 break;
             }
         }
+
         Ok(Workforce { is_paused, has_master, registered: ids.len(), workers })
     }
 

@@ -95,11 +95,13 @@ impl Waiters {
             let watches = (client.exists_watch_with_data(&done), client.exists_watch(&dead));
             let (done, mut done_watch) = watches.0.await?;
             let (dead, mut dead_watch) = watches.1.await?;
-            if let Some(kind) =
-                done.and(Some(RecordKind::Done)).or(dead.and(Some(RecordKind::Dead)))
-            {
-                return Ok((kind, None));
+            if done.is_some() {
+                return Ok((RecordKind::Done, None));
             }
+            if dead.is_some() {
+                return Ok((RecordKind::Dead, None));
+            }
+
             let (event, kind) = tokio::select! {
                 biased;
                 event = done_watch.next_with_data() => (event, RecordKind::Done),

@@ -26,8 +26,10 @@ impl CompactId {
         let append = |position: u64, digit: u8| {
             digit.is_ascii_digit().then(|| 10 * position + u64::from(digit - b'0') + 1)
         };
-        let fits = (1..=MAX_DIGITS as usize).contains(&digits.len());
-        fits.then(|| digits.bytes().try_fold(0, append)).flatten().map(CompactId)
+        if !(1..=MAX_DIGITS as usize).contains(&digits.len()) {
+            return None;
+        }
+        digits.bytes().try_fold(0, append).map(CompactId)
     }
 
     pub(crate) fn of(task: &TaskId) -> Option<CompactId> {

@@ -35,6 +35,8 @@ pub(crate) fn find_placeholders(
     {
         return Err(format!("two inputs have the pointer {pointer:?}"));
     }
+
+    // The parser reports no positions, so this scan finds them. It relies on the JSON being valid.
     let mut found = Vec::new();
     let mut pointer = String::new();
     let mut open = Vec::<Container>::new();
@@ -82,6 +84,7 @@ pub(crate) fn find_placeholders(
         }
         at = end;
     }
+
     match inputs.iter().find(|(pointer, _)| wanted.contains_key(pointer)) {
         Some((pointer, task)) => {
             Err(format!("the payload must have null at {pointer:?}, for input {}", task.expand()))

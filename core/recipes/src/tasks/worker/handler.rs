@@ -81,6 +81,7 @@ impl Worker {
         let mut running = HashMap::<Id, RunningTask<'_>>::new();
         let mut starts = FuturesUnordered::new();
         let mut reports = FuturesUnordered::new();
+
         loop {
             tokio::select! {
                 event = host.next_offer() => match event {

@@ -28,6 +28,7 @@ impl TaskQueue {
             .filter_map(|(_, options)| Some(format!("{parent}/{}", options.key.as_ref()?)));
         let place = sequencer.join(keys.collect(), &[]);
         place.wait().await;
+
         let own = tasks.iter().map(|(_, options)| &options.receipt);
         let names: Vec<_> = own.chain(foreign).map(String::as_str).collect();
         let mut client = client.clone();
@@ -50,6 +51,7 @@ impl TaskQueue {
             }
             let existed =
                 existed.get_or_insert_with(|| known.iter().map(Option::is_some).collect());
+
             let new: Vec<_> = (0..tasks.len()).filter(|index| known[*index].is_none()).collect();
             let batch = new.iter().map(|index| tasks[*index].clone()).collect();
             let created = match self.find_or_submit(batch).await {
@@ -62,9 +64,11 @@ impl TaskQueue {
                 }
                 Err(error) => return Err(after_partial_write(error, has_written)),
             };
+
             let names = new.iter().map(|index| names[*index].to_owned());
             let store = CallReceiptStore { client: &client.living(), ..store };
             store.record(names.zip(SubmittedTask::ids(created.clone())).collect()).await;
+
             let mut created = created.into_iter();
             let known = known.into_iter().zip(existed).map(|(id, existed)| {
                 id.map(|id| SubmittedTask { id, existed: *existed || !has_written })

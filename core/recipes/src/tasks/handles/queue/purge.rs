@@ -158,7 +158,9 @@ impl Purge<'_> {
         for place in places {
             let only = self.options.only.as_ref();
             // A worker has few tasks, so listing them takes fewer requests than trying each ID.
-            if let Some(tasks) = only.filter(|_| place.0 != TaskState::Assigned) {
+            if place.0 != TaskState::Assigned
+                && let Some(tasks) = only
+            {
                 self.delete_all(&place, tasks.iter().rev().cloned().collect(), &mut rejection)
                     .await?;
                 continue;
@@ -250,12 +252,17 @@ impl Purge<'_> {
             let Some((ops, key)) =
                 retry_on_disconnect(self.client, || self.ops(place, &task, marks)).await?
             else {
+                // After a lost reply, the task is probably gone because of that request.
                 self.count.fetch_add(u64::from(is_reply_lost), Ordering::Relaxed);
                 return Ok(());
             };
+
+            // This precedes the deletion, because a task that is gone without such a record counts
+            // as having succeeded.
             if !self.options.is_dry_run && place.0 != TaskState::Done {
                 self.discards.record(self.client, self.layout, std::slice::from_ref(&task)).await?;
             }
+
             let len = ops.len();
             let deleted =
                 if self.options.is_dry_run { Ok(()) } else { self.batcher.multi(ops).await };
@@ -276,6 +283,7 @@ impl Purge<'_> {
                 }
             }
         }
+
         self.count.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }

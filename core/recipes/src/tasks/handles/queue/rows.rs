@@ -153,6 +153,7 @@ impl RowBatch<'_> {
         self.decode(client, rows);
         let mut receipts = self.drop_stored().await?;
         self.drop_without_inputs().await?;
+
         let mut max_tasks = usize::MAX;
         let mut conflicts = 0;
         loop {
@@ -160,35 +161,30 @@ impl RowBatch<'_> {
             if tasks.is_empty() {
                 return Ok(());
             }
-            let submitted = self.submit(&tasks, receipts).await;
-            let fate = match submitted {
-                Ok(()) => Some(RowFate::Submitted),
+
+            match self.submit(&tasks, receipts).await {
+                Ok(()) => {
+                    for at in tasks.iter().flatten() {
+                        self.set_fate(*at, RowFate::Submitted);
+                    }
+                    self.drop_decided();
+                }
                 Err(error) if Epoch::has_ended(layout, &error) => {
                     return self.drop_stored().await.map(drop);
                 }
                 Err(error) if is_receipt_conflict(layout, &error) && conflicts < MAX_CONFLICTS => {
                     conflicts += 1;
-                    None
                 }
                 Err(error) if !may_concern_one_task(&error) => {
                     drop(self.drop_stored().await);
                     return Err(error);
                 }
-                Err(_) if tasks.len() > 1 => {
-                    max_tasks = 1;
-                    None
-                }
-                Err(error) => {
-                    self.reject(tasks[0][0], error)?;
-                    None
-                }
-            };
-            if let Some(fate) = fate {
-                for at in tasks.iter().flatten() {
-                    self.set_fate(*at, fate.clone());
-                }
-                self.drop_decided();
+                // The error does not name its row, so the rest is submitted one task at a time.
+                Err(_) if tasks.len() > 1 => max_tasks = 1,
+                Err(error) => self.reject(tasks[0][0], error)?,
             }
+
+            // A submission that has failed may still have stored some of its rows.
             receipts = self.drop_stored().await?;
         }
     }

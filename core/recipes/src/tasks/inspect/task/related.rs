@@ -119,7 +119,7 @@ impl Inspector<'_> {
                 examined += batch.len();
                 for (name, znode) in batch {
                     let znode = znode.filter(|znode| Links::may_be_in(&znode.data));
-                    let Some((znode, id)) = znode.zip(TaskId::parse(&name)) else { continue };
+                    let (Some(znode), Some(id)) = (znode, TaskId::parse(&name)) else { continue };
                     let other = FoundTask::new(id, state, worker.clone(), znode.data, znode.stat);
                     if wanted.is_some_and(|wanted| other.dependencies().contains(&wanted)) {
                         if found.len() == MAX_SHOWN {

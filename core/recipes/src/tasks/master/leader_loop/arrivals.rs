@@ -19,7 +19,9 @@ impl Arrivals {
     /// Applies an event of a waiting task. Any event outdates the task's earlier record.
     pub(super) fn on_event(&mut self, task: &TaskId, record: Option<(Bytes, Stat)>) {
         self.0.remove(task);
-        if let Some(record) = record.filter(|_| self.0.len() < MAX_RECORDS) {
+        if self.0.len() < MAX_RECORDS
+            && let Some(record) = record
+        {
             self.0.insert(task.clone(), record);
         }
     }

@@ -120,6 +120,7 @@ impl LeaderLoop<'_> {
         };
         let lists = stream::iter(parents).map(list).buffered(self.scan_window());
         let assigned: Vec<_> = lists.try_collect().await?;
+
         let read = async |(worker, task): (String, TaskId)| {
             let read = bulk::get(self.client, &self.layout.assignment(&worker, &task));
             let found = match none_if_unreadable(read.await)? {
@@ -177,12 +178,14 @@ impl LeaderLoop<'_> {
                 by_worker.entry(worker.clone()).or_default().push((&*task, found));
             }
         }
+
         let workers: Vec<String> = by_worker.keys().cloned().collect();
         let read = async |worker: String| {
             none_if_unreadable(StartRecord::read(self.client, self.layout, &worker).await)
         };
         let records = stream::iter(workers).map(read).buffered(self.scan_window());
         let records: Vec<_> = records.try_collect().await?;
+
         for (offers, record) in by_worker.into_values().zip(records) {
             let (starts, _) = record.unwrap_or_default();
             for (task, found) in offers {

@@ -153,8 +153,10 @@ impl Windows {
             windows.push(Window { period_ms, ..Window::default() });
             windows.len() - 1
         });
+
         let window = &mut windows[index];
         let outcome = change(window);
+
         let expiry = window.groups.front().map(|group| group.last);
         let timer = expiry.into_iter().chain(window.store_at).min();
         if timer != window.timer {
@@ -163,6 +165,7 @@ impl Windows {
             }
             self.timers.extend(timer.map(|at| (at, key.to_owned(), period_ms)));
         }
+
         if timer.is_none() && window.offers == 0 {
             windows.swap_remove(index);
             if windows.is_empty() {

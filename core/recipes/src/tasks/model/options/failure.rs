@@ -23,15 +23,19 @@ impl TaskOptions {
         if options.has_inputs() {
             return Err(invalid("it cannot set after or inputs"));
         }
+
         let options = TaskOptions { max_waiting: 0, ..(**options).clone() }.name(&self.on_failure);
         options.validate().map_err(|error| invalid(error.message()))?;
+
         let mut stored = options.changed();
         stored.remove("name");
+        // `changed` omits the defaults only at the top level.
         let nested = options.stored_failure_options()?;
         stored.remove("on_failure_options");
         if !nested.is_empty() {
             stored.insert("on_failure_options".into(), nested.into());
         }
+
         match json!(stored).to_string().len() {
             0..=MAX_STORED_BYTES => Ok(stored),
             bytes => {

@@ -108,6 +108,7 @@ impl OutboxTable {
                 )));
             }
         };
+
         let placeholder = match paramstyle {
             "qmark" => ParameterStyle::QuestionMark,
             "format" | "pyformat" => ParameterStyle::Percent,
@@ -120,12 +121,14 @@ impl OutboxTable {
                 )));
             }
         };
+
         let root = Layout::new(root).root().to_owned();
         if let length @ MAX_ROOT.. = root.chars().count() {
             return Err(invalid_argument(format!(
                 "the App's root has {length} characters; an outbox needs fewer than {MAX_ROOT}"
             )));
         }
+
         let parts = split_name(name)?;
         Ok(OutboxTable {
             root,
@@ -356,6 +359,7 @@ impl OutboxTable {
                 (format!("{tables} WHERE {condition} AND table_name = {view}"), None)
             }
         };
+
         format!(
             "SELECT (SELECT {views}) + (SELECT COUNT(*) FROM {} WHERE id = '{LABEL_ID}') \
              AS marks, {} AS copies",

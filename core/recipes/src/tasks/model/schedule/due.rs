@@ -158,10 +158,12 @@ fn parse(cron: &str) -> Result<Cron, Error> {
         // is due twice a day even when the clocks go back.
         .fixed_time_rule(FixedTimeRule::NoWildcard)
         .build();
+
     let parse_error = match parser.parse(cron) {
         Ok(cron) => return Ok(cron),
         Err(error) => error,
     };
+
     if fields.len() != FIELDS.len() && !cron.starts_with('@') {
         let count = fields.len();
         let names = FIELDS.join(", ");
@@ -169,6 +171,7 @@ fn parse(cron: &str) -> Result<Cron, Error> {
             "cron {cron:?} has {count} fields, but needs 5: {names}"
         )));
     }
+
     // The parser's error does not identify the invalid field, so parse each field on its own.
     for (at, (field, name)) in fields.iter().zip(FIELDS).enumerate() {
         let mut isolated = ["*"; FIELDS.len()];

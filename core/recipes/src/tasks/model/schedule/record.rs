@@ -147,18 +147,18 @@ impl ScheduleRecord {
             return Ok(Plan { due: Vec::new(), next: None });
         }
         let times = timing.due_times(*since_ms)?;
-        Ok(times.plan(
-            times.covered_until(*last_ms, *utc_offset_secs).max(*since_ms),
-            now_ms,
-            *missed,
-        ))
+        let covered_ms = times.covered_until(*last_ms, *utc_offset_secs).max(*since_ms);
+        Ok(times.plan(covered_ms, now_ms, *missed))
     }
 
     /// Returns the first due time after the last one that was handled, or `None` if the schedule is
     /// paused.
     pub(crate) fn first_pending_ms(&self) -> Option<i64> {
         let ScheduleHead { timing, since_ms, last_ms, utc_offset_secs, is_paused, .. } = &self.head;
-        let times = timing.due_times(*since_ms).ok().filter(|_| !is_paused)?;
+        if *is_paused {
+            return None;
+        }
+        let times = timing.due_times(*since_ms).ok()?;
         times.after(times.covered_until(*last_ms, *utc_offset_secs).max(*since_ms))
     }
 
@@ -193,34 +193,27 @@ impl ScheduleRecord {
     /// timing is unchanged, it also keeps the same due times. The task's unknown options belong to
     /// its old definition, so they are kept only if its known options are unchanged.
     pub(crate) fn replacing(mut self, before: &ScheduleRecord) -> ScheduleRecord {
-        let ScheduleHead {
-            timing,
-            task,
-            since_ms,
-            last_ms,
-            utc_offset_secs,
-            is_paused,
-            unknown,
-            ..
-        } = &before.head;
-        self.head.retried = before.head.retried;
-        self.head.unknown.clone_from(unknown);
-        self.head.task.unknown.clone_from(&task.unknown);
-        if self.head.task != *task {
-            self.head.task.unknown.clear();
+        let before = &before.head;
+        let head = &mut self.head;
+        head.is_paused = before.is_paused;
+        head.retried = before.retried;
+        head.unknown.clone_from(&before.unknown);
+        head.task.unknown.clone_from(&before.task.unknown);
+        if head.task != before.task {
+            head.task.unknown.clear();
         }
-        let (since_ms, utc_offset_secs) =
-            if self.head.timing == *timing { (*since_ms, *utc_offset_secs) } else { (0, None) };
+
+        if head.timing == before.timing {
+            head.since_ms = before.since_ms;
+            head.utc_offset_secs = before.utc_offset_secs;
+        } else {
+            head.since_ms = 0;
+            head.utc_offset_secs = None;
+        }
         // If the clock was set back, `last_ms` can be in the future. We keep the value anyway.
         // Otherwise, the schedule could submit a second task for the same due time.
-        let head = ScheduleHead {
-            since_ms,
-            last_ms: *last_ms,
-            utc_offset_secs,
-            is_paused: *is_paused,
-            ..self.head
-        };
-        ScheduleRecord { head, ..self }
+        head.last_ms = before.last_ms;
+        self
     }
 
     pub(crate) fn status(self, name: String, now_ms: i64) -> ScheduleStatus {

@@ -47,6 +47,7 @@ impl ClockPoller {
     fn start(client: &Client, layout: &Layout, is_claimant: bool) -> ClockPoller {
         let (sender, latest) = watch::channel(None);
         let readings = ClockReadings { demand: Arc::default(), latest };
+
         let client = client.clone();
         let layout = layout.clone();
         let demand = readings.demand.clone();
@@ -71,6 +72,7 @@ impl ClockPoller {
                     }
                 }
             };
+
             tokio::select! {
                 biased;
                 () = sender.closed() => {}

@@ -66,8 +66,10 @@ impl Periods {
 
     /// Warns and returns `true`, or else waits until the masters' periods may have changed.
     async fn compare(self, client: &Client, layout: &Layout) -> Result<bool, Error> {
+        // The watch precedes the read, so that no later change is missed.
         let watch = client.exists_watch(&layout.master());
         let applied = Periods::read(client, layout).await?;
+
         let mut has_warned = false;
         for (records, option, wanted, applied) in [
             (
@@ -87,6 +89,7 @@ impl Periods {
                 );
             }
         }
+
         if !has_warned {
             wait_for_watch(client, watch.await?.1).await?;
         }

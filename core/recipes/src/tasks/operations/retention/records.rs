@@ -169,15 +169,19 @@ impl RetentionSweep {
         if records.is_empty() {
             return Ok(());
         }
+
         let tasks: Vec<_> = records.iter().map(|record| record.task.expand()).collect();
         self.record_discards(kind, &tasks).await?;
+
         // A key or receipt exists before its task's record. Without them, no header is needed.
         let needs_heads = self.has_children(&self.layout.keys()).await?
             || (kind == RecordKind::Dead && self.has_children(&self.layout.receipts()).await?);
         self.read_heads(&mut records, kind, |_| needs_heads).await?;
+
         for records in records.chunks(batch_window(&self.client)) {
             let deletions =
                 join_all(records.iter().map(|record| self.deletion(record, kind))).await;
+
             let mut ops = Vec::new();
             let mut bytes = 0;
             let mut tasks = Vec::new();
@@ -243,6 +247,7 @@ impl RetentionSweep {
             let record_at = ops.len();
             ops.push(MultiOp::Check { path, version: record.stat.version });
             ops.extend(key_ops);
+
             let len = ops.len();
             match self.client.multi(ops).await {
                 Ok(_) => {

@@ -89,6 +89,7 @@ impl Causes {
                     inputs,
                     results: dead.needed_results(),
                 };
+
                 if self.may_revive(task, &letter) {
                     let needed = letter.inputs.iter().chain(&letter.results);
                     self.unread.extend(needed.filter(|input| self.seen.insert(**input)));
@@ -118,7 +119,9 @@ impl Causes {
             if drops_output || self.reviver(task).is_none() {
                 origins.insert(task, Origin { czxid: letter.czxid, drops_output });
             }
-            todo.extend(letter.inputs.iter().filter(|_| !drops_output));
+            if !drops_output {
+                todo.extend(&letter.inputs);
+            }
         }
         origins
     }

@@ -117,6 +117,7 @@ impl<'a> Exclusion<'a> {
                 let ops = vec![Key::create_op(&creator, layout, name, id, &letter.task)];
                 return Ok(Ok(Reservation { ops, key: None }));
             };
+
             if let Some(holder) = holder.filter(|holder| *holder != letter.task)
                 && let Some(found) = locate(client, layout, &holder).await?
             {
@@ -131,6 +132,8 @@ impl<'a> Exclusion<'a> {
                     return Ok(Err(marked.task));
                 }
             }
+
+            // The guard fails if the key has changed since it was read, so the loop reads it again.
             if let Some(key) = key.guard(client, layout).await? {
                 return Ok(Ok(Reservation {
                     ops: key.transfer_ops(id, &letter.task),

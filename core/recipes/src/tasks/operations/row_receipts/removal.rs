@@ -151,8 +151,11 @@ impl Trimmer {
         let mut removal = Removal::new(client, layout);
         let known = take(&mut self.unknown);
         let ignores_holds = is_planted(client, Failpoint::TrimHeldReceipts);
+
         for period in list(client, &layout.row_receipts()).await? {
             for folder in list(client, &period).await? {
+                // The receipts of an earlier release are never trimmed, so a folder that has no
+                // others is not read again.
                 if let Some(&count) = known.get(&folder) {
                     excess = excess.saturating_sub(count + 1);
                     self.unknown.insert(folder, count);
@@ -164,6 +167,7 @@ impl Trimmer {
                     if count > 0 && receipts.iter().all(is_unknown) {
                         self.unknown.insert(folder.clone(), count);
                     }
+
                     receipts.sort_unstable_by_key(|(_, stat)| stat.czxid);
                     receipts.truncate(excess.min(count) as usize);
                     receipts.retain(|(_, stat)| is_old(stat));
@@ -174,6 +178,7 @@ impl Trimmer {
                     removed += receipts.len();
                     removal.add(folder, receipts).await?;
                 }
+
                 if excess == 0 {
                     removal.finish_period(&period).await?;
                     return Ok(removed);

@@ -37,10 +37,11 @@ async fn commit_despite_progress(
     progress: String,
     ops: Vec<MultiOp>,
 ) -> Result<Vec<MultiResult>, Error> {
-    let rest = ops
-        .iter()
-        .any(|op| op.path() == progress)
-        .then(|| ops.iter().filter(|op| op.path() != progress).cloned().collect::<Vec<MultiOp>>());
+    let rest = if ops.iter().any(|op| op.path() == progress) {
+        Some(ops.iter().filter(|op| op.path() != progress).cloned().collect::<Vec<_>>())
+    } else {
+        None
+    };
     match (bulk::multi(client, ops).await, rest) {
         (Err(error), Some(rest)) if error.is(NoNode) && error.path() == Some(&progress) => {
             bulk::multi(client, rest).await
@@ -101,6 +102,7 @@ pub(crate) async fn expire_waiting_task(
         return Ok(());
     };
     let Ok((head, payload)) = decode::<TaskHead>(&data) else { return Ok(()) };
+
     let creator = layout.creator(client).await?;
     let letter = NewDeadLetter {
         task,
@@ -117,6 +119,7 @@ pub(crate) async fn expire_waiting_task(
         by: String::new(),
         now_ms: now(client),
     };
+
     let mut ops: Vec<MultiOp> = check.into_iter().collect();
     let at = ops.len();
     ops.push(MultiOp::Delete { path, version: stat.version });

@@ -158,6 +158,7 @@ impl HeldTask {
                 state.progress = true;
                 return Ok(());
             };
+
             match classify(&error) {
                 ErrorClass::Session => return Err(error),
                 ErrorClass::Connection => wait_for_connection(client).await?,
@@ -177,6 +178,7 @@ impl HeldTask {
                     _ => return Err(error),
                 },
             }
+
             progress_exists = self.reread(client, state).await?;
             backoff.wait().await;
         }
@@ -200,12 +202,14 @@ impl HeldTask {
             head.scheduling.has_progress = true;
             MultiOp::SetData { path, data: Some(encode(&head, &self.payload)), version }
         };
+
         let attempt = self.head.attempt;
         let worker = self.worker.clone();
         let record = match form {
             Form::Heartbeat => Bytes::new(),
             _ => encode(&ProgressHead { attempt, worker, at_ms: now(client) }, data),
         };
+
         let path = self.layout.progress_of(&self.task);
         match (progress_exists, form) {
             (true, _) => vec![claim, MultiOp::set(path, record, -1)],

@@ -69,6 +69,7 @@ impl StateReader {
         let batch_len = window(&self.client, 2 * MAX_IN_FLIGHT);
         let mut bytes_left = 0;
         let mut listed = 0;
+
         while let Some(page) = listing.next_ids(&self.client).await? {
             let stored = (listing.stat().num_children.unsigned_abs() as usize).max(page.len());
             for part in page.chunks((stored / MAX_PARTS).max(MIN_PART_LEN)) {
@@ -79,6 +80,7 @@ impl StateReader {
                 let sampled = part.iter().skip(sample_offset(listed, part.len(), len)).take(len);
                 let sampled: Vec<_> =
                     sampled.map(|id| (id.clone(), (place, String::new()))).collect();
+
                 let mut read = 0;
                 let mut sample = BTreeMap::<_, u64>::new();
                 bytes_left += share(max_bytes);
@@ -95,6 +97,7 @@ impl StateReader {
                         break;
                     }
                 }
+
                 counts.add(sample, (read < part.len()).then_some(part.len() as u64));
             }
         }

@@ -38,11 +38,14 @@ pub(super) async fn read_usage(
     if limit.max_running == 0 {
         return Ok(usage);
     }
+
+    // A revoked handler has no assignment, but counts until it has returned.
     for worker in workers {
         for _ in worker.head.lingering_keys.iter().filter(|key| counts(key)) {
             usage.add_running(&worker.id, true);
         }
     }
+
     let heads = HeadReader::default();
     let read = async |worker: &str, names: &[String]| {
         let parent = layout.assignments(worker);

@@ -43,6 +43,7 @@ impl Enclosed {
             ops.push(creator.new_task_op(path, head, payload));
             return Ok(Enclosed::Nothing);
         }
+
         let duplicate = Duplicate { client, layout, head, payload, policy };
         let mut head = head.clone();
         let key = match duplicate.resolve(&OnceLock::new()).await? {

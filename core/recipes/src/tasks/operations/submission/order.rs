@@ -52,15 +52,16 @@ impl KeyOrder {
     pub(super) fn join(&self, mut keys: Vec<String>, policy: Option<KeyPolicy>) -> PlaceInLine<'_> {
         keys.sort_unstable();
         keys.dedup();
-        let call = (!keys.is_empty()).then(|| {
-            let call = Arc::new(KeyedCall { policy, answer: OnceLock::new(), wake: Notify::new() });
-            let mut lines = self.lines();
-            for key in &keys {
-                lines.entry(key.clone()).or_default().calls.push_back(call.clone());
-            }
-            call
-        });
-        PlaceInLine { order: self, keys, call }
+        if keys.is_empty() {
+            return PlaceInLine { order: self, keys, call: None };
+        }
+
+        let call = Arc::new(KeyedCall { policy, answer: OnceLock::new(), wake: Notify::new() });
+        let mut lines = self.lines();
+        for key in &keys {
+            lines.entry(key.clone()).or_default().calls.push_back(call.clone());
+        }
+        PlaceInLine { order: self, keys, call: Some(call) }
     }
 }
 

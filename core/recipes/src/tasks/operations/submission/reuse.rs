@@ -75,7 +75,9 @@ impl Duplicate<'_> {
             else {
                 return Ok(Resolution::Unused);
             };
-            if let Some(task) = task.as_ref().filter(|_| self.policy.replaces) {
+            if self.policy.replaces
+                && let Some(task) = &task
+            {
                 let (first_task, id) = first.get_or_init(|| (task.clone(), key.id().to_owned()));
                 // Another replacement has won during this call, which counts as the earlier one.
                 // Otherwise a distant submitter could lose to a nearby one for ever.
@@ -83,6 +85,8 @@ impl Duplicate<'_> {
                     return Ok(Resolution::Existing(task.clone()));
                 }
             }
+
+            // A guard fails if the key has changed since it was read, so the loop reads it again.
             let resolution = match task {
                 None => key.guard(client, layout).await?.map(|key| Resolution::Expired(key, None)),
                 Some(task) => match self.decide(&task).await? {
@@ -112,6 +116,8 @@ impl Duplicate<'_> {
         {
             self.head.options.check_key_holder(found.decode(task.clone()).function())?;
         }
+
+        // The default policy only depends on whether the task exists, so its record is not needed.
         if policy == KeyPolicy::default() {
             let is_free = !is_planted(client, Failpoint::TrustDanglingKey)
                 && is_gone(client, layout, task).await?;
@@ -122,6 +128,7 @@ impl Duplicate<'_> {
                 ReusePlan::Keep
             });
         }
+
         let Some(found) = locate(client, layout, task).await? else {
             return Ok(ReusePlan::TakeOver { follows: None });
         };
@@ -135,6 +142,7 @@ impl Duplicate<'_> {
             }
             _ => policy.decide(HolderStage::Started),
         };
+
         Ok(match decision {
             KeyDecision::Keep => ReusePlan::Keep,
             KeyDecision::Replace => ReusePlan::Replace(replacement.unwrap_or_default()),
@@ -172,16 +180,19 @@ impl Duplicate<'_> {
                 };
                 let creator = layout.creator(client).await?;
                 let (starts, version) = StartRecord::read(client, layout, worker).await?;
-                (!starts.covers(task, stat.czxid)).then(|| {
-                    let mut head = self.head.clone();
-                    head.scheduling.turn = old.scheduling.turn;
-                    let mut ops = vec![
-                        MultiOp::Check { path: layout.assignments(worker), version },
-                        MultiOp::delete(layout.assignment(worker, task), stat.version),
-                    ];
-                    ops.extend(creator.task_ops(layout.task(task), &head, payload));
-                    ops
-                })
+                if starts.covers(task, stat.czxid) {
+                    return Ok(None);
+                }
+
+                let mut head = self.head.clone();
+                head.scheduling.turn = old.scheduling.turn;
+                // The check fails if the worker starts the offer in the meantime.
+                let mut ops = vec![
+                    MultiOp::Check { path: layout.assignments(worker), version },
+                    MultiOp::delete(layout.assignment(worker, task), stat.version),
+                ];
+                ops.extend(creator.task_ops(layout.task(task), &head, payload));
+                Some(ops)
             }
             Location::Done(..) | Location::Dead(..) => None,
         })

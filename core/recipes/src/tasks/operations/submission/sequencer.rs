@@ -120,7 +120,10 @@ impl Sequencer {
         let recent = self.known().filter(|known| known.requested_at.elapsed() < MAX_CHECKPOINT_AGE);
         let latest = recent.map(|known| known.checkpoint);
         let is_refuted = latest.is_some() && latest == refuted;
-        if let Some(checkpoint) = latest.filter(|_| !is_refuted && !turn.may_be_replaced(client)) {
+        if let Some(checkpoint) = latest
+            && !is_refuted
+            && !turn.may_be_replaced(client)
+        {
             return Ok((turn, checkpoint));
         }
         // If the lookup of the quota fails, the admission repeats it.

@@ -117,10 +117,12 @@ impl Keeper<'_> {
         if total > self.max {
             RelayedQueue(self.queue).trim(&mut self.trimmer, total - self.max).await?;
         }
+
         let removable = total.min(self.max).saturating_sub(PROTECTED_COUNT);
         if removable == 0 {
             return Ok(());
         }
+
         let mut probe = Probe {
             client: &client,
             layout: &layout,

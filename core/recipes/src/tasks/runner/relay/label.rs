@@ -32,7 +32,9 @@ impl Relay {
         let mut row = counted.ok_or("the database returned no count")?;
         let labels = row.number().unwrap_or(0);
         let schemas = row.optional_text();
-        if let Some(schemas) = schemas.filter(|_| labels > 0) {
+        if labels > 0
+            && let Some(schemas) = schemas
+        {
             tracing::warn!(
                 table = self.table,
                 schemas,
