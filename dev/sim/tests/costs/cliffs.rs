@@ -83,21 +83,6 @@ fn one_count_of_the_backlog_refuses_only_the_submits_that_were_waiting() {
 }
 
 #[test]
-fn excess_submits_do_not_pile_up_while_a_worker_frees_places() {
-    simulate(async {
-        let scene = Scene::start(Extensions::With, Situation::Busy).await;
-        let _worker = scene.spawn_worker();
-        scene.run(served()).await.unwrap();
-
-        let start = Instant::now();
-        let outcomes = join_all((0..1_000).map(|_| scene.submit(served().max_waiting(40)))).await;
-        let round_trips = round_trips_since(start);
-        assert!(round_trips < 25, "the submits took {round_trips} round trips");
-        assert!(outcomes[..40].iter().all(Result::is_ok));
-    });
-}
-
-#[test]
 fn one_reading_of_a_quota_refuses_all_waiting_submits() {
     simulate(async {
         let scene = Scene::start(Extensions::With, Situation::Backlog(1)).await;

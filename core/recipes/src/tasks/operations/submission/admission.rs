@@ -25,8 +25,6 @@ use crate::tasks::record::TaskHead;
 const READING_LIFETIME: Duration = Duration::from_secs(1);
 /// A submitter fills one part in this many of the free places before it counts the backlog again.
 const BACKLOG_SHARES: u64 = 8;
-/// How long a submission may wait behind others for places that were taken when it arrived.
-const PATIENCE: Duration = Duration::from_millis(250);
 
 /// One submitter's readings of the room in a queue.
 ///
@@ -35,18 +33,31 @@ const PATIENCE: Duration = Duration::from_millis(250);
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     backlog: Option<BacklogReading>,
-    /// The first reading for which the current submission has waited.
-    on_arrival: Option<BacklogReading>,
     quota: Option<QuotaWatch>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct BacklogReading {
     waiting: u64,
     /// The number of tasks that have been admitted since the reading.
     admitted: u64,
     requested_at: Instant,
     expires: Instant,
+}
+
+impl BacklogReading {
+    /// Returns `QUEUE_FULL` if `count` more tasks would have exceeded `max_waiting`.
+    fn check_room(&self, layout: &Layout, count: u64, max_waiting: u64) -> Result<(), Error> {
+        let waiting = self.waiting;
+        if waiting + count <= max_waiting {
+            return Ok(());
+        }
+        let message = format!(
+            "cannot add {count} to the {waiting} waiting tasks, because max_waiting is \
+             {max_waiting}"
+        );
+        Err(Error::new(ErrorKind::QUEUE_FULL, message).with_path(layout.root()))
+    }
 }
 
 impl Admission {
@@ -63,39 +74,9 @@ impl Admission {
         max_waiting: u64,
         queued_at: Instant,
     ) -> Result<(), Error> {
-        // While workers free places, no reading finds the queue full, but each admits only a few
-        // tasks. The submissions that did not fit on arrival would pile up here without a limit.
-        let latest = self.backlog.map(|latest| BacklogReading { admitted: 0, ..latest });
-        let mut readings = self.on_arrival.into_iter().chain(latest);
-        self.on_arrival = readings.find(|reading| reading.requested_at > queued_at);
-        if let Some(reading) = self.on_arrival
-            && max_waiting > 0
-            && queued_at.elapsed() > PATIENCE
-        {
-            check_room(layout, reading.waiting + reading.admitted, count, max_waiting)?;
-        }
-
-        self.take_places(client, layout, count, max_waiting, queued_at).await?;
-        if let Some(reading) = &mut self.on_arrival
-            && max_waiting > 0
-        {
-            reading.admitted += count;
-        }
-        Ok(())
-    }
-
-    /// Takes `count` places from this submitter's share, or else counts the backlog again.
-    async fn take_places(
-        &mut self,
-        client: &Client,
-        layout: &Layout,
-        count: u64,
-        max_waiting: u64,
-        queued_at: Instant,
-    ) -> Result<(), Error> {
         if let Some(reading) = &mut self.backlog {
             if max_waiting > 0 && reading.requested_at > queued_at {
-                check_room(layout, reading.waiting, count, max_waiting)?;
+                reading.check_room(layout, count, max_waiting)?;
             }
             reading.admitted += count;
             let share = max_waiting.saturating_sub(reading.waiting) / BACKLOG_SHARES;
@@ -112,7 +93,7 @@ impl Admission {
         let expires = Instant::now() + READING_LIFETIME;
         let reading =
             self.backlog.insert(BacklogReading { waiting, admitted: 0, requested_at, expires });
-        check_room(layout, reading.waiting, count, max_waiting)?;
+        reading.check_room(layout, count, max_waiting)?;
         reading.admitted = count;
         Ok(())
     }
@@ -155,18 +136,6 @@ impl Admission {
         let quota = self.quota.as_ref().and_then(|watch| watch.quota.as_ref());
         quota.is_some_and(|quota| quota.lacks_znodes)
     }
-}
-
-/// Returns `QUEUE_FULL` if `count` more tasks would exceed `max_waiting`.
-fn check_room(layout: &Layout, waiting: u64, count: u64, max_waiting: u64) -> Result<(), Error> {
-    if waiting + count <= max_waiting {
-        return Ok(());
-    }
-    let message = format!(
-        "cannot add {count} to the {waiting} waiting tasks, because max_waiting is \
-         {max_waiting}"
-    );
-    Err(Error::new(ErrorKind::QUEUE_FULL, message).with_path(layout.root()))
 }
 
 /// Names the possible limits if the server has had no room for a task. It sends only an error code.
