@@ -16,13 +16,12 @@
 //! invitation from the bootstrapping server or confirmation from all voters.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
 use futures::future::join_all;
 use pinfold_replication::{Membership, NodeId};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::{Config, Member};
@@ -44,11 +43,9 @@ const GRACE: Duration = Duration::from_secs(1);
 struct Discovery<'a> {
     acceptor: &'a Acceptor,
     /// The ID and addresses of each peer.
-    others: BTreeMap<NodeId, Vec<Member>>,
-    /// The addresses of each peer, according to its latest lookup.
-    destinations: BTreeMap<NodeId, Vec<Destination>>,
-    /// The running lookups, one for each peer.
-    lookups: JoinSet<Lookup>,
+    others: Vec<(NodeId, Vec<Member>)>,
+    /// The addresses of each peer, as resolved for the current round.
+    destinations: Vec<(NodeId, Vec<Destination>)>,
     /// The cluster to create if this server bootstraps the ensemble.
     own: ClusterInfo,
     run_id: u32,
@@ -68,12 +65,6 @@ struct Discovery<'a> {
     /// The deadline for a silent peer, which accepts connections but does not respond. Until the
     /// deadline, we assume that such a peer runs an older release and is still loading its data.
     recovery_deadline: Instant,
-}
-
-/// The result of looking up each address of a peer.
-struct Lookup {
-    peer: NodeId,
-    results: Vec<io::Result<Destination>>,
 }
 
 /// The result of polling all peers once without finding an ensemble to join.
@@ -98,8 +89,7 @@ pub(crate) async fn discover(
     let mut discovery = Discovery {
         acceptor,
         others: others.map(|member| (member.id, member.places())).collect(),
-        destinations: BTreeMap::new(),
-        lookups: JoinSet::new(),
+        destinations: Vec::new(),
         own: ClusterInfo { cluster: new_cluster, initial_members, joined_late: false },
         run_id: (new_cluster as u32).max(1),
         needs_all_voters: config.storage.bootstrap_needs_all_voters,
@@ -188,40 +178,31 @@ impl Discovery<'_> {
         }
     }
 
-    /// Updates the peers' addresses, so that no time limit of this round includes a lookup.
+    /// Looks up the host names of all peers, so that no time limit of this round includes a lookup.
     ///
-    /// The first round waits for all lookups, because a peer whose name is slow to resolve may have
-    /// data. They are then repeated in the background, so an absent peer delays no other round.
+    /// Every round waits for its own lookups. If it reused a failed one, [`GRACE`] could pass
+    /// without a second attempt to reach a peer that has data.
     async fn resolve_peers(&mut self) {
-        let mut finished = Vec::new();
-        if self.destinations.is_empty() {
-            finished = join_all(self.others.keys().map(|peer| self.look_up(*peer))).await;
-        }
-        while let Some(Ok(lookup)) = self.lookups.try_join_next() {
-            finished.push(lookup);
-        }
-        for Lookup { peer, results } in finished {
-            if let [Err(error)] = &results[..] {
+        let connector = &self.acceptor.connector;
+        let lookups = self.others.iter().map(|(peer, endpoints)| async move {
+            (*peer, join_all(endpoints.iter().map(|endpoint| connector.resolve(endpoint))).await)
+        });
+        self.destinations.clear();
+        for (peer, lookups) in join_all(lookups).await {
+            if let [Err(error)] = &lookups[..] {
                 self.log_unreachable(peer, error);
             }
-            self.destinations.insert(peer, results.into_iter().flatten().collect());
-            self.lookups.spawn(self.look_up(peer));
-        }
-    }
-
-    fn look_up(&self, peer: NodeId) -> impl Future<Output = Lookup> + use<> {
-        let connector = self.acceptor.connector.clone();
-        let endpoints = self.others[&peer].clone();
-        async move {
-            let lookups = endpoints.iter().map(|endpoint| connector.resolve(endpoint));
-            Lookup { peer, results: join_all(lookups).await }
+            self.destinations.push((peer, lookups.into_iter().flatten().collect()));
         }
     }
 
     /// Logs that a peer is unreachable, at most once per peer.
     fn log_unreachable(&mut self, peer: NodeId, error: &io::Error) {
         if self.logged.insert(peer) {
-            let addresses: Vec<_> = self.others[&peer].iter().map(Member::peer_address).collect();
+            let endpoints =
+                self.others.iter().find(|(id, _)| *id == peer).map(|(_, endpoints)| endpoints);
+            let addresses: Vec<String> =
+                endpoints.into_iter().flatten().map(Member::peer_address).collect();
             tracing::info!("waiting for server {peer} at {}: {error}", addresses.join(", "));
         }
     }
@@ -302,7 +283,7 @@ impl Discovery<'_> {
         wants_bootstrap: bool,
     ) -> Vec<(NodeId, PollResult)> {
         let caller = Caller::New { run_id: self.run_id, wants_bootstrap };
-        let selected = self.destinations.iter().filter(|(peer, _)| should_poll(**peer));
+        let selected = self.destinations.iter().filter(|(peer, _)| should_poll(*peer));
         let calls = selected.map(|(peer, destinations)| async move {
             let hello = Hello { caller, from: self.acceptor.id, to: *peer };
             let mut last = Err(io::Error::other("the peer has no address that resolves"));
@@ -423,7 +404,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slow_lookups_delay_only_the_first_round() {
+    async fn absent_voter_is_looked_up_again_before_the_bootstrap() {
         let text = "dataDir=unused\nclientPort=2181\ninitLimit=10\nsyncLimit=5\n\
                     server.1=zoo1:2888:3888\nserver.2=zoo2:2888:3888\nserver.3=zoo3:2888:3888\n";
         let config = Config::parse(text, "zoo.cfg").unwrap();
@@ -439,10 +420,8 @@ mod tests {
             connector: Connector::open(&config.peer_tls, environment, Duration::ZERO).unwrap(),
         };
 
-        // The grace period for server 3 spans several rounds.
         let started = Instant::now();
-        let found = timeout(2 * LOOKUP_TIME, discover(&acceptor, &config, 7)).await;
-        assert_eq!(found.expect("a later round waited for a lookup").cluster, 7);
-        assert!(started.elapsed() >= LOOKUP_TIME + GRACE);
+        assert_eq!(discover(&acceptor, &config, 7).await.cluster, 7);
+        assert!(started.elapsed() >= 2 * LOOKUP_TIME, "the grace period passed without a lookup");
     }
 }
