@@ -252,14 +252,17 @@ pub(crate) struct Event<'a> {
 }
 
 /// Decodes a watch event, and the data of the created node if the server has appended it.
-pub(crate) fn decode_event(body: &Bytes) -> Result<(Event<'_>, Option<NodeData>), DecodeError> {
+///
+/// The data is copied, because a slice would keep the whole read buffer alive for as long as a
+/// master or a worker holds the job.
+pub(crate) fn decode_event(body: &[u8]) -> Result<(Event<'_>, Option<NodeData>), DecodeError> {
     let ((kind, _state, path), rest) = jute::from_bytes_prefix::<(i32, i32, &str)>(body)?;
     let event = Event { kind, path };
     if rest.is_empty() {
         return Ok((event, None));
     }
     let (data, stat) = jute::from_bytes::<(Option<&[u8]>, _)>(rest)?;
-    Ok((event, Some((body.slice_ref(data.unwrap_or_default()), stat))))
+    Ok((event, Some((Bytes::copy_from_slice(data.unwrap_or_default()), stat))))
 }
 
 fn create_op(mode: CreateMode) -> OpCode {
