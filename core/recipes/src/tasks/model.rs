@@ -12,6 +12,7 @@ pub(crate) mod offers;
 pub(crate) mod options;
 pub(crate) mod outbox;
 pub(crate) mod placement;
+pub(crate) mod return_reason;
 pub(crate) mod revocation;
 pub(crate) mod schedule;
 pub(crate) mod selection;

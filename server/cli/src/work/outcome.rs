@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
+use pinfold_recipes::internal::{ReturnReason, set_return_reason};
 use pinfold_recipes::{Assignment, Cause, HandlerOutcome, HostHandle};
 
 use super::attempt_log::AttemptLog;
@@ -63,6 +64,7 @@ pub(super) async fn record(
             ("timed-out", reason, stack, recorded)
         }
         Ending::Interrupted(reason) => {
+            set_return_reason(host, task, ReturnReason::Interrupted);
             ("returned", reason, String::new(), host.release(task).await)
         }
         Ending::Revoked(cause, reason) => {

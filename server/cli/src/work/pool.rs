@@ -31,6 +31,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use pinfold_recipes::internal::ReturnReason;
 use pinfold_recipes::{Assignment, Cause, Failure, HandlerOutcome};
 use tokio::time::Instant;
 
@@ -143,9 +144,9 @@ pub(super) enum PoolCommand {
         timed_out: bool,
     },
     /// Returns an offer to the queue.
-    FreeSlot(Rc<Assignment>),
+    FreeSlot(Rc<Assignment>, ReturnReason),
     /// Returns a task to the queue whose start may be recorded, but whose handler never ran.
-    Release(Rc<Assignment>),
+    Release(Rc<Assignment>, ReturnReason),
     /// Makes a task run alone from now on, on any worker.
     Suspect(Rc<Assignment>),
     /// Records the ending of a task that ran for the given time.
@@ -260,7 +261,7 @@ impl Pool {
         // A closing child no longer counts as a member, so closing comes before replenishing.
         self.close_retired(now);
         if self.is_ending() {
-            self.refuse_offers();
+            self.refuse_offers(ReturnReason::Stopping);
         } else {
             self.replenish(now);
             self.place_offers(now);

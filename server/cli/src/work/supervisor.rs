@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
 use futures::stream::{FuturesUnordered, LocalBoxStream, Stream, StreamExt};
+use pinfold_recipes::internal::set_return_reason;
 use pinfold_recipes::{Assignment, HandlerOutcome, TaskId, WorkerEvent};
 use pinfold_system::private_memory;
 use tokio::sync::mpsc::{Receiver, channel};
@@ -585,9 +586,10 @@ impl<'a> Supervisor<'a> {
                 log_details(trace);
             }
             PoolCommand::RecordStart(run) => self.record_start(run),
-            PoolCommand::FreeSlot(task) => {
+            PoolCommand::FreeSlot(task, reason) => {
                 self.notes.remove(&(task.task.clone(), task.token));
                 if let Some(connection) = &self.connection {
+                    set_return_reason(&connection.host, &task, reason);
                     connection.host.free_slot(&*task);
                 }
             }
@@ -596,7 +598,12 @@ impl<'a> Supervisor<'a> {
                     connection.host.suspect(&*task);
                 }
             }
-            PoolCommand::Release(task) => self.settle(task, None),
+            PoolCommand::Release(task, reason) => {
+                if let Some(connection) = &self.connection {
+                    set_return_reason(&connection.host, &task, reason);
+                }
+                self.settle(task, None);
+            }
             PoolCommand::Finish(task, ending, duration) => {
                 self.settle(task, Some((ending, duration)));
             }

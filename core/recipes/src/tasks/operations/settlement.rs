@@ -32,6 +32,7 @@ use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_connection
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::isolation::{apart_ms, can_hide_crash};
+use crate::tasks::model::return_reason::ReturnReason;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress};
 use crate::tasks::operations::inputs::keep_ids;
@@ -75,6 +76,8 @@ pub(crate) struct HeldTask {
     /// The czxid of the assignment. It is the fencing token, and distinguishes this assignment from
     /// later ones.
     pub(crate) czxid: i64,
+    /// The reason for returning the task, once the worker has decided to do so.
+    pub(crate) return_reason: Option<ReturnReason>,
     /// The version that the assignment's znode had when it was read.
     version: i32,
     /// Combines the first try of a claim's settlement with the session's other writes.
@@ -267,6 +270,7 @@ impl HeldTask {
             head,
             payload,
             czxid: stat.czxid,
+            return_reason: None,
             version: stat.version,
             batcher: None,
             shared: Arc::new(SharedClaimState {
@@ -320,13 +324,15 @@ impl HeldTask {
         progress: bool,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        let is_return = matches!(settlement, Settlement::Returned | Settlement::Declined);
+        // The tasks that were prefetched behind a slow one must not all come back as offers.
+        let stays_ordinary = matches!(settlement, Settlement::Returned | Settlement::Declined)
+            && self.head.is_unstarted_ordinary()
+            && self.return_reason != Some(ReturnReason::MissedHandover);
         let head = || {
             let mut head = self.head.clone();
             head.scheduling.has_progress = progress;
             head.scheduling.offer = false;
-            // Otherwise, all tasks prefetched behind a slow one would come back as offers.
-            head.scheduling.ordinary = is_return && self.head.is_unstarted_ordinary();
+            head.scheduling.ordinary = stays_ordinary;
             head
         };
 

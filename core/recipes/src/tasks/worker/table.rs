@@ -31,6 +31,7 @@ pub(crate) use self::interruption::StoppedTask;
 use self::replies::Replies;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::tasks::model::offers::OFFER_TIMEOUT;
+use crate::tasks::model::return_reason::ReturnReason;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::TaskId;
 use crate::tasks::worker::assignment::Assignment;
@@ -201,6 +202,7 @@ impl TaskTable {
     pub(crate) fn stop_prefetching(&mut self) {
         if self.prefetch.depth() > 0 {
             for (_, task) in &self.waiting.clone() {
+                self.set_return_reason(task, None, ReturnReason::PrefetchEnded);
                 self.refuse(task);
             }
         }
@@ -283,6 +285,18 @@ impl TaskTable {
     pub(crate) fn set_alone(&mut self, task: &TaskId, token: Option<i64>) {
         if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.is_open(token)) {
             Arc::make_mut(&mut entry.held_task).head.scheduling.needs_own_process = true;
+        }
+    }
+
+    /// Notes why a task is about to return to the queue. The first reason is kept.
+    pub(crate) fn set_return_reason(
+        &mut self,
+        task: &TaskId,
+        token: Option<i64>,
+        reason: ReturnReason,
+    ) {
+        if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.is_open(token)) {
+            Arc::make_mut(&mut entry.held_task).return_reason.get_or_insert(reason);
         }
     }
 
@@ -496,6 +510,7 @@ impl TaskTable {
         for (token, task) in self.slots.overdue_offers(now).cloned().collect::<Vec<_>>() {
             self.is_stalled = true;
             if self.find(&task, Some(token)).is_some() {
+                self.set_return_reason(&task, Some(token), ReturnReason::MissedHandover);
                 self.refuse(&task);
             }
         }
@@ -531,7 +546,10 @@ impl TaskTable {
     /// Begins to settle the surplus tasks and returns them.
     pub(crate) fn take_surplus(&mut self) -> Vec<(Arc<HeldTask>, Client)> {
         let surplus = self.surplus();
+        let reason =
+            if self.is_stalled { ReturnReason::HostStalled } else { ReturnReason::NoFreeSlot };
         let take = |task: TaskId| {
+            self.set_return_reason(&task, None, reason);
             self.refuse(&task);
             self.begin_settlement(&task, None)
         };

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use pinfold_recipes::internal::ReturnReason;
 use pinfold_recipes::{AttemptTerms, Cause};
 use tokio::time::Instant;
 
@@ -13,6 +14,8 @@ use super::{Ending, PoolCommand, Run, after};
 /// The longest delay of a handler's call that does not count towards its limits. A master of an
 /// earlier release takes a task back 4 s after its limit, which must cover this and the clean-up.
 const MAX_START_DELAY: Duration = Duration::from_secs(1);
+/// A child receives a deadline rounded down to this unit, so it can give a task back that early.
+const DEADLINE_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// The parts of the protocol that a child knows. Children of earlier releases lack some.
 #[derive(Clone, Copy, Debug, Default)]
@@ -203,6 +206,8 @@ pub(super) struct Slot {
     pub(super) reported_at: Instant,
     /// The time at which the pool takes the task back, unless its handler has been called.
     pub(super) take_back_at: Option<Instant>,
+    /// Whether the task was sent beyond the child's concurrency, to wait behind other tasks.
+    pub(super) was_queued: bool,
     /// The request to stop and the attempt's duration, if the attempt has ended before the child
     /// has answered. A task can be stopped at any stage after `Starting`.
     pub(super) stopping: Option<(Stop, Duration)>,
@@ -290,15 +295,29 @@ impl Slot {
         self.stopping.take_if(|(stop, _)| stop.is_external && is_in_time);
     }
 
+    /// Returns why the handler has not been called. The result is the same whether the pool or the
+    /// child is the first to notice a missed deadline.
+    fn return_reason(&self, now: Instant) -> ReturnReason {
+        if self.take_back_at.is_none_or(|deadline| now + DEADLINE_RESOLUTION < deadline) {
+            ReturnReason::Interrupted
+        } else if self.was_queued {
+            ReturnReason::NoFreeSlot
+        } else {
+            ReturnReason::MissedHandover
+        }
+    }
+
     /// Returns the command that settles the task once its handler has stopped. `ending` applies
     /// unless the handler was asked to stop.
     pub(super) fn end(self, ending: Ending, now: Instant) -> PoolCommand {
         if self.take_back_at.is_some() && self.is_revoked() {
-            return PoolCommand::FreeSlot(self.run.task);
+            return PoolCommand::FreeSlot(self.run.task, ReturnReason::Interrupted);
         }
         if !self.is_sent() || (self.take_back_at.is_some() && !ending.is_verdict_on_task()) {
-            return PoolCommand::Release(self.run.task);
+            let reason = self.return_reason(now);
+            return PoolCommand::Release(self.run.task, reason);
         }
+
         let is_accountable = self.is_accountable();
         let (ending, duration) = match self.stopping {
             None => (ending, now.saturating_duration_since(self.since)),

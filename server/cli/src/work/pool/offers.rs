@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use pinfold_recipes::internal::ReturnReason;
 use pinfold_recipes::{Assignment, AttemptTerms, HANDOVER_TIMEOUT};
 use tokio::time::Instant;
 
@@ -39,6 +40,7 @@ impl Pool {
             since: now,
             reported_at: now,
             take_back_at: None,
+            was_queued: false,
             stopping: None,
         };
         self.offers.push_back(Offer { slot, since: now });
@@ -142,16 +144,17 @@ impl Pool {
         if may_run && matches!(child.phase, ChildPhase::Ready) && child.fault.is_none() {
             self.send(id, run, now);
         } else if let Some(slot) = child.take_slot(run) {
-            self.commands.push(PoolCommand::Release(slot.run.task));
+            self.commands.push(PoolCommand::Release(slot.run.task, ReturnReason::Interrupted));
         }
     }
 
     fn send(&mut self, id: ChildId, run: u64, now: Instant) {
         let Some(child) = self.children.get_mut(&id) else { return };
         let concurrency = child.max_handlers(self.settings.concurrency);
+        let is_queued = child.slots.len() > concurrency;
         // The child's silence counts from the first start that it can confirm. Later starts must
         // not reset that time, or they would hide a blocked child.
-        if child.slots.len() <= concurrency && !child.owes_confirmation(concurrency) {
+        if !is_queued && !child.owes_confirmation(concurrency) {
             child.responded_at = now;
         }
 
@@ -161,6 +164,7 @@ impl Pool {
         let deadline =
             (needs_dispatch && child.features.queues_starts).then(|| now + HANDOVER_TIMEOUT);
         slot.take_back_at = deadline;
+        slot.was_queued = is_queued;
         self.wake_at = slot.deadline().map_or(self.wake_at, |(at, _)| at.min(self.wake_at));
 
         let delivery = Delivery { concurrency, deadline, needs_dispatch };
@@ -174,13 +178,14 @@ impl Pool {
     pub(super) fn expire_offers(&mut self, now: Instant) {
         if self.offers.front().is_some_and(|offer| offer.since + HANDOVER_TIMEOUT <= now) {
             self.short_streak = 0;
-            self.refuse_offers();
+            self.refuse_offers(ReturnReason::NoFreeSlot);
         }
     }
 
-    pub(super) fn refuse_offers(&mut self) {
-        let refused = self.offers.drain(..).map(|offer| PoolCommand::FreeSlot(offer.slot.run.task));
-        self.commands.extend(refused);
+    pub(super) fn refuse_offers(&mut self, reason: ReturnReason) {
+        for offer in self.offers.drain(..) {
+            self.commands.push(PoolCommand::FreeSlot(offer.slot.run.task, reason));
+        }
     }
 
     /// Asks for a child's latest messages if one of its tasks seems to have missed its deadline.

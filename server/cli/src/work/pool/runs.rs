@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
+use pinfold_recipes::internal::ReturnReason;
 use pinfold_recipes::{Assignment, Cause, HandlerOutcome, TaskId};
 use tokio::time::Instant;
 
@@ -171,7 +172,7 @@ impl Pool {
         if !slot.is_sent() {
             // The child does not know the task, so there is no handler to wait for.
             if let Some(slot) = self.children.get_mut(&id).and_then(|child| child.take_slot(run)) {
-                self.commands.push(PoolCommand::Release(slot.run.task));
+                self.commands.push(PoolCommand::Release(slot.run.task, ReturnReason::Interrupted));
             }
             return;
         }

@@ -7,6 +7,7 @@ mod stopping;
 use std::time::Duration;
 
 use bytes::Bytes;
+use pinfold_recipes::internal::ReturnReason;
 use pinfold_recipes::{Assignment, AttemptTerms, Cause, HANDOVER_TIMEOUT, HandlerOutcome, TaskId};
 use tokio::time::Instant;
 
@@ -89,8 +90,11 @@ impl Scene {
                 let (_, task) = self.runs.iter().find(|(id, _)| *id == run).unwrap();
                 format!("Cancel {task} {kill_in:?}")
             }
-            PoolCommand::FreeSlot(task) => format!("FreeSlot {}", task.task),
-            PoolCommand::Release(task) => format!("Release {}", task.task),
+            PoolCommand::FreeSlot(task, _) => format!("FreeSlot {}", task.task),
+            PoolCommand::Release(task, ReturnReason::MissedHandover) => {
+                format!("Release {} as an offer", task.task)
+            }
+            PoolCommand::Release(task, _) => format!("Release {}", task.task),
             PoolCommand::Suspect(task) => format!("Suspect {}", task.task),
             PoolCommand::Finish(task, ending, _) => {
                 let text = match ending {

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::HostHandle;
 use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
+use crate::tasks::model::return_reason::ReturnReason;
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::{Assignment, TaskRef};
@@ -209,4 +210,9 @@ impl HostHandle {
         )
         .await
     }
+}
+
+/// Notes why the caller is about to release a task or to free its slot.
+pub fn set_return_reason(host: &HostHandle, task: &Assignment, reason: ReturnReason) {
+    host.held_tasks.apply(|table| table.set_return_reason(&task.task, Some(task.token), reason));
 }

@@ -6,6 +6,7 @@ use pinfold_client::Client;
 use tokio::time::Instant;
 
 use super::{Stage, TaskTable};
+use crate::tasks::model::return_reason::ReturnReason;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{TaskHead, TaskId};
 
@@ -24,14 +25,17 @@ impl TaskTable {
         &mut self,
         settle: impl Fn(&TaskHead) -> Option<Settlement>,
     ) -> Vec<(TaskId, i64)> {
-        for task in &self.open_tasks() {
+        for task in &self.select(|entry| !matches!(entry.stage, Stage::Running)) {
+            self.set_return_reason(task, None, ReturnReason::Interrupted);
             self.refuse(task);
         }
+
         let mut interrupted = Vec::new();
         for task in self.running_tasks() {
             if let Some(entry) = self.entries.get(&task)
                 && let Some(settlement) = settle(&entry.held_task.head)
-                && let Some(token) = self.interrupt_task(&task, settlement)
+                && let Some(token) =
+                    self.interrupt_task(&task, settlement, ReturnReason::Interrupted)
             {
                 interrupted.push((task, token));
             }
@@ -48,11 +52,17 @@ impl TaskTable {
         // set of its stage.
         self.refuse(task);
         // The mark takes the place of any settlement.
-        self.interrupt_task(task, Settlement::Returned)
+        self.interrupt_task(task, Settlement::Returned, ReturnReason::Cancelled)
     }
 
-    fn interrupt_task(&mut self, task: &TaskId, settlement: Settlement) -> Option<i64> {
+    fn interrupt_task(
+        &mut self,
+        task: &TaskId,
+        settlement: Settlement,
+        reason: ReturnReason,
+    ) -> Option<i64> {
         let entry = self.entries.get_mut(task)?;
+        Arc::make_mut(&mut entry.held_task).return_reason = Some(reason);
         let before = std::mem::replace(&mut entry.stage, Stage::Interrupted(Box::new(settlement)));
         self.slots.revoke(&entry.key(), entry.held_task.head.limit_keys(), Instant::now());
         self.interrupted.insert(entry.key());

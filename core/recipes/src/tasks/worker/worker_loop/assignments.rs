@@ -27,6 +27,7 @@ use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::QueueNode;
+use crate::tasks::model::return_reason::ReturnReason;
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::revocation_reason;
@@ -168,6 +169,8 @@ async fn resolve_inputs(
     if held_tasks.update(|table| table.begin_settlement(task, token)).is_none() {
         return;
     }
+    let mut held_task = Arc::unwrap_or_clone(held_task);
+    held_task.return_reason = Some(ReturnReason::InputUnavailable);
     let outcome = held_task.settle(&client, &settlement).await;
     // A task that is kept returns to the queue, like any other that the worker does not run.
     let is_kept = outcome.is_err_and(|error| {

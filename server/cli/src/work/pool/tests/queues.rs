@@ -43,6 +43,32 @@ fn task_behind_a_slow_one_is_taken_back_at_its_deadline() {
     assert_eq!(scene.plan(), ["Start t-3"]);
 }
 
+/// Returns a pool whose only child runs task 1, and has missed the deadlines of two more. Task 2
+/// had the second slot, and task 3 was queued.
+fn with_blocked_event_loop() -> Scene {
+    let mut scene = Scene::new(settings(1, 2));
+    for task in 1..=3 {
+        assert_eq!(scene.offer(task, "async", ordinary()), [format!("Start t-{task}")]);
+    }
+    scene.call(1);
+    assert_eq!(scene.wait(HANDOVER_TIMEOUT), ["CatchUp(1)"]);
+    scene
+}
+
+#[test]
+fn task_that_is_taken_back_from_its_own_slot_returns_as_an_offer() {
+    assert_eq!(with_blocked_event_loop().catch_up(), ["Release t-2 as an offer", "Release t-3"]);
+}
+
+#[test]
+fn task_that_the_child_skips_in_its_own_slot_returns_as_an_offer() {
+    let mut scene = with_blocked_event_loop();
+    for task in [2, 3] {
+        scene.pool.on_answer(1, scene.run_of(task), HandlerOutcome::GivenBack, None, scene.now);
+    }
+    assert_eq!(scene.plan(), ["Release t-2 as an offer", "Release t-3"]);
+}
+
 #[test]
 fn task_whose_call_was_reported_before_the_deadline_stays() {
     let mut scene = with_waiting_task();

@@ -1,0 +1,25 @@
+//! The reasons for which a worker ends an assignment without using an attempt.
+
+/// The reason why a worker returns a task to the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReturnReason {
+    /// The task had a slot of its own, but its host did not call the handler in time.
+    ///
+    /// The next assignment is an offer, which has more time. A host that works in long steps would
+    /// miss the deadline of an ordinary assignment every time.
+    MissedHandover,
+    /// The task was waiting for a slot, and none became free in time.
+    NoFreeSlot,
+    /// The worker no longer holds tasks beyond its slots.
+    PrefetchEnded,
+    /// The host does not ask for tasks, or has missed the deadline of another one.
+    HostStalled,
+    /// The handler or its process was stopped for a reason outside the task.
+    Interrupted,
+    /// The worker is stopping.
+    Stopping,
+    /// The result of one of the task's inputs is not available.
+    InputUnavailable,
+    /// The assignment has a cancellation mark, whose outcome replaces the return.
+    Cancelled,
+}
