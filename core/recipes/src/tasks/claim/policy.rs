@@ -219,7 +219,7 @@ impl ClaimPolicy {
                     return selection.take(backlog, &candidate, group);
                 }
                 Some(_) => selection.refuse(&candidate),
-                None => selection.await_record(&candidate),
+                None => selection.await_record(backlog, &candidate),
             }
             self.timer = Some(now + RECONSIDER_INTERVAL);
         }

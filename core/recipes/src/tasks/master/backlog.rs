@@ -44,7 +44,7 @@ use self::read_progress::Rounds;
 use self::ready::size;
 pub(crate) use self::ready::{Ready, decode_ready};
 use self::ring::Ring;
-pub(crate) use self::selection::{Candidate, Selection};
+pub(crate) use self::selection::{Candidate, Precedence, Selection};
 use self::slot::{Metadata, Profiles, Slot, Source};
 use crate::base::packed_map::PackedMap;
 use crate::base::payload::MAX_PAYLOAD;
@@ -107,8 +107,8 @@ pub(crate) struct Backlog {
     since_promotion: u32,
     /// Whether a served lane may have an evicted task.
     may_refill: bool,
-    /// The limited tasks that follow those which were taken since the last reads.
-    successors: Vec<CompactId>,
+    /// The limited tasks that are next for their keys, and that their lanes may not read ahead.
+    needed_next: Vec<CompactId>,
 }
 
 impl Backlog {
@@ -142,7 +142,7 @@ impl Backlog {
             budget,
             since_promotion,
             may_refill: false,
-            successors: Vec::new(),
+            needed_next: Vec::new(),
         }
     }
 

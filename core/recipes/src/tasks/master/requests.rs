@@ -172,7 +172,7 @@ impl<'a> Requests<'a> {
     pub(crate) fn send(&self, creator: &Creator, action: Action, in_flight: &mut InFlight) {
         let request = match action {
             Action::Emit(_) | Action::Fetch(_) => return,
-            Action::Assign { worker, ready, windows } => {
+            Action::Assign { worker, ready, windows, .. } => {
                 let pending = self.assign(creator, &worker, &ready, &windows);
                 let write = OrderedWrite::Assignment { worker, ready };
                 return in_flight.writes.push_back((write, pending));

@@ -90,7 +90,7 @@ impl Backlog {
         {
             let id = self.limit_keys.queue_for(index, metadata);
             let [_, successor] = self.lanes[index].queue(id).neighbors(pair, task);
-            self.successors.extend(successor);
+            self.needed_next.extend(successor);
         }
     }
 
@@ -112,7 +112,7 @@ impl Backlog {
                 self.refill(index, share, &mut wanted);
             }
         }
-        for task in std::mem::take(&mut self.successors) {
+        for task in std::mem::take(&mut self.needed_next) {
             let waiting = self.metadata(task).filter(|metadata| metadata.pair.is_some());
             let lane = waiting.and_then(|metadata| self.lanes.served.get(&metadata.profile.lane));
             if let Some(index) = lane.copied()

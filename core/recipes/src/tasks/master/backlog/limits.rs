@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::lanes::LaneIndex;
 use super::queue::{Queue, QueueId, Rank, UNLIMITED};
-use super::{Backlog, Metadata};
-use crate::tasks::record::compact::Moment;
+use super::{Backlog, LaneId, Metadata};
+use crate::tasks::record::compact::{CompactId, Moment};
 use crate::tasks::record::key_limit::KeyLimit;
 
 #[derive(Clone, Debug)]
@@ -150,6 +150,34 @@ impl Backlog {
 
     fn first_of(&mut self, queue: &LimitedQueue) -> Option<Rank> {
         self.lanes.change(queue.lane, queue.id, |queue, heads| queue.first(&self.ring, heads))
+    }
+
+    /// Returns the tasks that should start before a *serial* task, oldest first, with their lanes.
+    ///
+    /// A task is serial if it has `max_running = 1` and no fairness key. Its predecessors are the
+    /// older serial tasks with its limit key and priority, at the front of the open queues.
+    pub(super) fn predecessors(&self, task: CompactId) -> Vec<(CompactId, LaneIndex)> {
+        let is_serial = |lane: &LaneId, limit: &KeyLimit| limit.max_running == 1 && !lane.is_fair;
+        let Some(metadata) = self.metadata(task) else { return Vec::new() };
+        let profile = &metadata.profile;
+        if !profile.limit.as_ref().is_some_and(|limit| is_serial(&profile.lane, limit)) {
+            return Vec::new();
+        }
+
+        let mut predecessors = Vec::new();
+        for queue in self.limit_keys.sharing(metadata) {
+            let lane = &self.lanes[queue.lane].id;
+            if is_serial(lane, &queue.limit)
+                && self.queue(queue).is_open()
+                && let Some(pair) = self.ring.keyless_pair(metadata.priority, lane.needs.function())
+                && let Some(line) = self.queue(queue).line(pair)
+            {
+                let older = line.keys().take(lane.lookahead()).take_while(|other| *other < task);
+                predecessors.extend(older.map(|other| (other, queue.lane)));
+            }
+        }
+        predecessors.sort_unstable();
+        predecessors
     }
 
     /// Returns `true` if a task's limit has one place left, for which another task is waiting too.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::lanes::LaneIndex;
 use super::queue::{Queue, QueueId};
 use super::ring::PairId;
-use super::{Backlog, Metadata};
+use super::{Backlog, Metadata, Slot};
 use crate::tasks::record::compact::{CompactId, Moment};
 
 /// The number of assignments that must pass a task before it is promoted.
@@ -63,6 +63,15 @@ impl Count {
 }
 
 impl Backlog {
+    /// Lets a task that stays in its lane count towards a promotion from 0 again.
+    pub(super) fn restart_count(&mut self, task: CompactId) {
+        let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut) else { return };
+        let lane = self.lanes.entry(&metadata.profile.lane);
+        let id = self.limit_keys.queue_for(lane, metadata);
+        metadata.count_at_entry = self.lanes.change(lane, id, |queue, _| queue.count.at_entry(0));
+        metadata.stays_overdue = false;
+    }
+
     /// Fits the wait of a task that has entered a limited queue between those of its neighbors.
     ///
     /// Waits are estimates. Unless they follow the IDs, a promotion reorders the tasks of a key.

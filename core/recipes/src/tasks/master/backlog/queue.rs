@@ -49,9 +49,13 @@ impl Queue {
         self.room > 0
     }
 
+    pub(super) fn line(&self, pair: PairId) -> Option<&Line> {
+        self.shown.get(pair).or_else(|| self.unshown.get(pair))
+    }
+
     /// Returns the tasks before and after `task`, which is in the line of `pair`.
     pub(super) fn neighbors(&self, pair: PairId, task: CompactId) -> [Option<CompactId>; 2] {
-        match self.shown.get(pair).or_else(|| self.unshown.get(pair)) {
+        match self.line(pair) {
             Some(line) => [line.key_before(task), line.keys_from(task).nth(1)],
             None => [None, None],
         }

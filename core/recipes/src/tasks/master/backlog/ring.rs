@@ -60,6 +60,12 @@ impl Ring {
         self.pairs.get(pair).expect("a pair exists while it has tasks").place
     }
 
+    /// Returns the pair of a function's tasks without a fairness key, if any of them is due.
+    pub(super) fn keyless_pair(&self, priority: i32, function: &str) -> Option<PairId> {
+        let name = PairName { priority, function: function.into(), key: SmolStr::default() };
+        self.ids.get(&name).copied()
+    }
+
     /// Counts a task that has become due, and returns the place of its pair.
     pub(super) fn join(&mut self, metadata: &Metadata) -> Place {
         let id = *self.ids.entry(PairName::of(metadata)).or_insert_with(|| {

@@ -6,6 +6,8 @@
 //! 2. Higher priorities come before lower ones.
 //! 3. If no task of a priority has a fairness key, the lowest ID comes first.
 //! 4. Otherwise, pairs take turns in the [ring](super::ring), each with its lowest ID.
+//! 5. A task with `max_running = 1` and no fairness key passes its turn or its promotion to its
+//!    oldest [predecessor](Backlog::predecessors) that a free worker accepts.
 //!
 //! The slot takes the first task that does not refuse its worker. Workers with the same abilities
 //! rank alike, so they choose as a *group*. `scheduler/tests/order/rule.rs` has the rule in naive
@@ -29,15 +31,34 @@ use crate::tasks::record::compact::{CompactId, Moment};
 
 type Groups = SmallVec<[usize; 4]>;
 
+/// The reason why a task comes next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Precedence {
+    /// The task is first by its priority, and then by its ID or its turn.
+    Rank,
+    /// The task is overdue.
+    Promotion,
+    /// This younger task with the same limit key is first by its rank.
+    RankOf(CompactId),
+    /// This younger task with the same limit key is overdue.
+    PromotionOf(CompactId),
+}
+
 /// A task that comes next for some groups of workers.
 #[derive(Debug)]
 pub(crate) struct Candidate {
     pub(crate) lane: LaneId,
     /// Those groups, in ascending order.
     pub(crate) groups: Groups,
-    pub(crate) is_promotion: bool,
+    pub(crate) precedence: Precedence,
     index: LaneIndex,
     task: CompactId,
+}
+
+impl Candidate {
+    pub(crate) fn is_promotion(&self) -> bool {
+        self.precedence == Precedence::Promotion
+    }
 }
 
 /// One of the first tasks of a lane.
@@ -178,21 +199,35 @@ impl Selection {
 
     /// Returns the next task that a group chooses.
     pub(crate) fn next(&mut self, backlog: &Backlog) -> Option<Candidate> {
-        let Backlog { lanes, ring, .. } = backlog;
-        let candidate = |index: LaneIndex, task, groups, is_promotion| {
-            let lane = Arc::clone(&lanes[index].id);
-            Some(Candidate { lane, groups, is_promotion, index, task })
-        };
+        self.next_overdue(backlog).or_else(|| self.next_by_rank(backlog))
+    }
+
+    fn next_overdue(&mut self, backlog: &Backlog) -> Option<Candidate> {
+        let lanes = &backlog.lanes;
         while let Some(&OldTask { age, lane }) = self.overdue.get(self.overdue_visited) {
-            self.overdue_visited += 1;
             let groups = self.groups_for(lanes, lane, age.task, |group| {
                 let mut others = self.nearly_overdue.iter();
                 !others.any(|other| other.age < age && lanes[other.lane].runs_on(group))
             });
-            if !groups.is_empty() {
-                return candidate(lane, age.task, groups, true);
+            if groups.is_empty() {
+                self.overdue_visited += 1;
+                continue;
             }
+
+            // The task does not count as visited yet, because its predecessor may be refused.
+            if let Some(older) =
+                self.predecessor(backlog, age.task, Precedence::PromotionOf(age.task))
+            {
+                return Some(older);
+            }
+            self.overdue_visited += 1;
+            return Some(backlog.candidate(lane, age.task, groups, Precedence::Promotion));
         }
+        None
+    }
+
+    fn next_by_rank(&mut self, backlog: &Backlog) -> Option<Candidate> {
+        let Backlog { lanes, ring, .. } = backlog;
         let (entry, groups) = match (self.peek(Order::ById, lanes), self.peek(Order::ByTurn, lanes))
         {
             // Groups that follow different orders can compete for a limit, so the ring decides.
@@ -206,7 +241,27 @@ impl Selection {
             }
             (oldest, in_turn) => oldest.or(in_turn)?,
         };
-        candidate(entry.lane, entry.task, groups, false)
+
+        if let Some(older) = self.predecessor(backlog, entry.task, Precedence::RankOf(entry.task)) {
+            return Some(older);
+        }
+        Some(backlog.candidate(entry.lane, entry.task, groups, Precedence::Rank))
+    }
+
+    /// Returns the oldest predecessor of `task` that a free group can still receive.
+    fn predecessor(
+        &self,
+        backlog: &Backlog,
+        task: CompactId,
+        precedence: Precedence,
+    ) -> Option<Candidate> {
+        for (older, index) in backlog.predecessors(task) {
+            let groups = self.groups_for(&backlog.lanes, index, older, |_| true);
+            if !groups.is_empty() && self.lanes.binary_search(&index).is_ok() {
+                return Some(backlog.candidate(index, older, groups, precedence));
+            }
+        }
+        None
     }
 
     /// Returns the first entry of the groups that follow `order` at its priority, and those groups.
@@ -267,9 +322,14 @@ impl Selection {
     }
 
     /// Lets the other lanes continue while the candidate's record is read.
-    pub(crate) fn await_record(&mut self, candidate: &Candidate) {
+    pub(crate) fn await_record(&mut self, backlog: &mut Backlog, candidate: &Candidate) {
+        // A predecessor can be far from the front of its lane, where nothing is read ahead.
+        if let Precedence::RankOf(_) | Precedence::PromotionOf(_) = candidate.precedence {
+            backlog.needed_next.push(candidate.task);
+        }
+
         // Only the first overdue retry is sure to be read, so the others must not block their lane.
-        if candidate.is_promotion {
+        if candidate.is_promotion() {
             self.refuse(candidate);
         } else {
             self.skip_lane(candidate);
@@ -284,32 +344,63 @@ impl Selection {
         candidate: &Candidate,
         group: usize,
     ) -> Option<Ready> {
+        // A younger task that passes on its turn or promotion has used it. Otherwise, its limit key
+        // would come first each time that it has room.
+        let chosen = match candidate.precedence {
+            Precedence::Rank | Precedence::Promotion => candidate.task,
+            Precedence::RankOf(younger) | Precedence::PromotionOf(younger) => younger,
+        };
+        let pair = backlog.metadata(chosen)?.pair?;
+        let metadata = backlog.metadata_mut(candidate.task)?.leave();
+
         self.last_group = Some(group);
+        self.count_assignment(backlog, group, candidate.is_promotion());
+        backlog.count_within_limit(&metadata, group, &self.lanes);
+        if let Precedence::PromotionOf(younger) = candidate.precedence {
+            backlog.restart_count(younger);
+        }
+
+        // The task leaves last, because its queue, lane and pair may be removed with it.
+        backlog.expect_successor(candidate.index, candidate.task, &metadata);
+        backlog.ring.move_to_back(pair);
+        backlog.leave_lane(candidate.index, candidate.task, &metadata)
+    }
+
+    /// Counts an assignment to `group` towards the promotions of the tasks that it passes.
+    fn count_assignment(&self, backlog: &mut Backlog, group: usize, is_promotion: bool) {
         backlog.since_promotion = (backlog.since_promotion + 1).min(PROMOTION_INTERVAL);
-        if candidate.is_promotion {
+        if is_promotion {
             backlog.since_promotion = 0;
             // A promotion must not set back an older task that could not start.
             for older in &self.overdue[..self.overdue_visited] {
-                if backlog.lanes[older.lane].runs_on(group) {
-                    backlog.metadata_mut(older.age.task)?.stays_overdue = true;
+                if backlog.lanes[older.lane].runs_on(group)
+                    && let Some(metadata) = backlog.metadata_mut(older.age.task)
+                {
+                    metadata.stays_overdue = true;
                 }
             }
         }
+
         for index in &self.lanes {
             let lane = &mut backlog.lanes[*index];
             if lane.runs_on(group) {
-                lane.count_assignment(candidate.is_promotion);
+                lane.count_assignment(is_promotion);
             }
         }
-        let metadata = backlog.metadata_mut(candidate.task)?.leave();
-        backlog.count_within_limit(&metadata, group, &self.lanes);
-        backlog.expect_successor(candidate.index, candidate.task, &metadata);
-        backlog.ring.move_to_back(metadata.pair?);
-        backlog.leave_lane(candidate.index, candidate.task, &metadata)
     }
 }
 
 impl Backlog {
+    fn candidate(
+        &self,
+        index: LaneIndex,
+        task: CompactId,
+        groups: Groups,
+        precedence: Precedence,
+    ) -> Candidate {
+        Candidate { lane: Arc::clone(&self.lanes[index].id), groups, precedence, index, task }
+    }
+
     /// Returns a candidate's record if it is cached, and how long the task has been due since it
     /// last entered the queue.
     ///
@@ -339,7 +430,7 @@ impl Backlog {
     /// Replaces a new task with the one that comes up to `skip` places later in its lane, as far as
     /// those are cached and have the same priority. A promoted task is never replaced.
     pub(crate) fn skip_ahead(&mut self, candidate: &mut Candidate, skip: usize) {
-        if skip == 0 || candidate.is_promotion || candidate.lane.is_retry() {
+        if skip == 0 || candidate.is_promotion() || candidate.lane.is_retry() {
             return;
         }
         let lane = &mut self.lanes[candidate.index];

@@ -1,6 +1,6 @@
 //! The scheduler's output, and the ways in which an assignment can fail.
 
-use crate::tasks::master::backlog::{Expired, PageRequest, Ready};
+use crate::tasks::master::backlog::{Expired, PageRequest, Precedence, Ready};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::WindowWrite;
 use crate::tasks::master::step::Step;
@@ -19,6 +19,7 @@ pub(crate) enum Action {
         ready: Ready,
         /// The writes that record the assignment in the windows of its rate limits.
         windows: Vec<WindowWrite>,
+        precedence: Precedence,
     },
     /// Updates or deletes the znodes of windows in one multi.
     WriteWindows(Vec<WindowWrite>),

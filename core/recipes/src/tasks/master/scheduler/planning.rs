@@ -142,7 +142,7 @@ impl Scheduler {
                 }
                 Match::Declined => {
                     self.workers.reservations.remove(&candidate.lane);
-                    if candidate.is_promotion {
+                    if candidate.is_promotion() {
                         self.backlog.demote(&candidate, self.now);
                         self.rank(&mut selection);
                     } else {
@@ -160,8 +160,8 @@ impl Scheduler {
                 }
                 Match::Uncached => {
                     let key = self.backlog.limit_key(&candidate);
-                    fetching.extend(key.filter(|_| !candidate.is_promotion).map(str::to_owned));
-                    selection.await_record(&candidate);
+                    fetching.extend(key.filter(|_| !candidate.is_promotion()).map(str::to_owned));
+                    selection.await_record(&mut self.backlog, &candidate);
                 }
                 Match::Waiting => selection.skip_lane(&candidate),
             }
@@ -250,6 +250,7 @@ impl Scheduler {
         state.pending.insert(ready.task.clone(), terms);
         let limits = ready.limit.iter().chain(function_limit);
         let windows = self.limiter.acquire(&ready.task, generation, worker, limits, self.now);
-        out.push(Action::Assign { worker: worker.to_owned(), ready, windows });
+        let precedence = candidate.precedence;
+        out.push(Action::Assign { worker: worker.to_owned(), ready, windows, precedence });
     }
 }

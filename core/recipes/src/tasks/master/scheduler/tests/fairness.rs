@@ -185,3 +185,67 @@ fn retried_dead_letters_take_turns() {
     shop.submit("f", "bb");
     assert_eq!(shop.run(5), "ababa");
 }
+
+/// Returns a shop in which tasks 0 to 3 of `f` and task 4 of `g` share a limit, beside four tasks
+/// with a fairness key.
+fn shop_with_shared_limit(max_running: u32) -> Shop {
+    let mut shop = Shop::new(1);
+    shop.limit = Some(running("account", max_running));
+    shop.submit("f", "----");
+    shop.submit("g", "-");
+    shop.keys = "01234".chars().collect();
+    shop.limit = None;
+    shop.submit("f", "aaaa");
+    shop
+}
+
+#[test]
+fn tasks_that_share_a_limit_of_one_start_by_age_beside_fair_tasks() {
+    assert_eq!(shop_with_shared_limit(1).run(9), "01a23a4aa");
+}
+
+#[test]
+fn functions_that_share_a_wider_limit_keep_their_turns() {
+    assert_eq!(shop_with_shared_limit(2).run(9), "04a1a2a3a");
+}
+
+#[test]
+fn evicted_predecessor_is_read_although_it_is_not_next_in_its_lane() {
+    let mut scheduler = Shop::new(1).scheduler;
+    let payload = Bytes::from(vec![0; READY_BYTES / 20]);
+    let describe = |ready: &mut Ready| {
+        let number = ready.task.sequence();
+        ready.payload = payload.clone();
+        ready.head.options.needs = Needs::new(if number == 101 { "g" } else { "f" }, &[]);
+        match number {
+            100 | 101 => ready.limit = Some(running("account", 1)),
+            102.. => ready.head.options.fairness_key = "a".to_owned(),
+            _ => {}
+        }
+    };
+    scheduler.add(0..110, describe);
+
+    let mut order = Vec::new();
+    while order.len() < 8 {
+        for action in scheduler.planned() {
+            match action {
+                Action::Assign { ready, .. } => {
+                    let number = ready.task.sequence() as u32;
+                    scheduler.on_assign_reply("w", ready, None, &mut Vec::new());
+                    scheduler.complete("w", number);
+                    order.push(number);
+                }
+                Action::Fetch(tasks) => {
+                    for (task, generation) in tasks {
+                        let mut record = ready(task.sequence() as u32, generation);
+                        describe(&mut record);
+                        scheduler.on_task_read(&task, generation, Some(record));
+                    }
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+    order.retain(|number| matches!(number, 100 | 101));
+    assert_eq!(order, [100, 101]);
+}

@@ -13,6 +13,7 @@ use fastrand::Rng;
 use self::rule::{Job, Limit, Pair, State, Worker};
 use super::limits::running;
 use super::*;
+use crate::tasks::master::backlog::Precedence;
 use crate::tasks::record::function_control::{FunctionControl, FunctionLimit};
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::needs::{Needs, function_ability};
@@ -232,8 +233,11 @@ impl History {
     /// Copies the room of each limit from the limiter, which has its own tests.
     fn read_limits(&mut self) {
         let Scheduler { limiter, functions, .. } = &self.scheduler;
-        let read =
-            |limit: &Arc<KeyLimit>| Limit { key: limit.key.clone(), room: limiter.room(limit) };
+        let read = |limit: &Arc<KeyLimit>| Limit {
+            key: limit.key.clone(),
+            max_running: limit.max_running,
+            room: limiter.room(limit),
+        };
         self.state.limits = self.limits.iter().map(read).collect();
         let task_room = |name: &str| {
             if self.is_paused || self.controls.get(name).is_some_and(|task| task.is_paused()) {
@@ -244,22 +248,45 @@ impl History {
         self.state.task_room = TASKS.map(task_room).to_vec();
     }
 
+    /// Returns the job on whose turn or promotion `worker` has received a task, and whether it is a
+    /// promotion. Returns `None` if no free slot chooses as the scheduler claims.
+    fn choice(&self, worker: &Worker, precedence: Precedence) -> Option<(&Job, bool)> {
+        let (younger, is_promotion) = match precedence {
+            Precedence::Rank | Precedence::Promotion => return self.state.next(worker),
+            Precedence::RankOf(younger) => (younger, false),
+            Precedence::PromotionOf(younger) => (younger, true),
+        };
+        let free = self.state.workers.iter().filter(|worker| worker.room > 0);
+        free.filter_map(|worker| self.state.next(worker))
+            .find(|choice| task(choice.0.id) == younger.expand() && choice.1 == is_promotion)
+    }
+
     fn compare_assignments(&mut self) {
         let seed = self.seed;
         self.read_limits();
         self.scheduler.is_paused = self.is_paused;
-        for (id, name, ready) in self.scheduler.assignments() {
+        for action in self.scheduler.planned() {
+            let Action::Assign { worker: name, ready, precedence, .. } = action else { continue };
             let worker: usize = name.parse().expect("a worker's ID is its position");
-            let expected = self.state.next(&self.state.workers[worker]);
-            let Some((job, is_promotion)) = expected.filter(|(job, _)| u64::from(job.id) == id)
+            let state = &self.state;
+            let id = &ready.task;
+
+            let Some((chosen, is_promotion)) = self.choice(&state.workers[worker], precedence)
             else {
-                panic!("seed {seed}: {name} got {id} instead of {expected:?} in {:?}", self.state);
+                panic!("seed {seed}: {name} got {id} by {precedence:?} in {state:?}");
             };
-            let job = job.clone();
-            self.state.assign(&job, worker, is_promotion);
-            self.assigned.push((job, worker));
+            let expected = state.first_of_key(chosen).clone();
+            assert!(
+                task(expected.id) == *id && state.can_start(&expected, &state.workers[worker]),
+                "seed {seed}: {name} got {id} instead of {expected:?} in {state:?}"
+            );
+
+            let chosen = chosen.clone();
+            self.state.assign(&chosen, &expected, worker, is_promotion);
+            self.assigned.push((expected, worker));
             self.scheduler.on_assign_reply(&name, ready, None, &mut Vec::new());
         }
+
         for worker in self.state.workers.iter().filter(|worker| worker.room > 0) {
             let missed = self.state.next(worker);
             assert!(missed.is_none(), "seed {seed}: {worker:?} stays idle beside {missed:?}");

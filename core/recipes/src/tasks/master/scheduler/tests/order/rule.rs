@@ -41,6 +41,7 @@ pub(super) struct Worker {
 #[derive(Clone, Debug)]
 pub(super) struct Limit {
     pub(super) key: String,
+    pub(super) max_running: u32,
     pub(super) room: u32,
 }
 
@@ -57,7 +58,7 @@ pub(super) struct State {
 
 /// The order.
 impl State {
-    /// Returns the job that a free slot of `worker` takes, and whether that is a promotion.
+    /// Returns the job that a free slot of `worker` chooses, and whether that is a promotion.
     pub(super) fn next(&self, worker: &Worker) -> Option<(&Job, bool)> {
         let mut jobs: Vec<_> =
             self.jobs.iter().filter(|job| self.is_eligible(job, worker)).collect();
@@ -72,6 +73,22 @@ impl State {
         let willing = jobs.iter().filter(|job| !self.avoids(job, worker));
         let first = willing.min_by_key(|job| self.rank(job, has_keys(job.pair.priority)))?;
         Some((first, false))
+    }
+
+    /// Returns the job that starts when a slot has chosen `chosen`. The jobs of a limit key with
+    /// `max_running = 1` and no fairness key start by age, on whichever worker is free.
+    pub(super) fn first_of_key<'a>(&'a self, chosen: &'a Job) -> &'a Job {
+        let is_serial = |job: &Job| {
+            job.pair.key.is_none() && job.limit.is_some_and(|at| self.limits[at].max_running == 1)
+        };
+        let is_rival = |job: &&Job| {
+            is_serial(chosen)
+                && is_serial(job)
+                && self.limit_key(job) == self.limit_key(chosen)
+                && job.pair.priority == chosen.pair.priority
+                && self.workers.iter().any(|worker| self.can_start(job, worker))
+        };
+        self.jobs.iter().filter(is_rival).min_by_key(|job| job.id).unwrap_or(chosen)
     }
 
     fn rank(&self, job: &Job, takes_turns: bool) -> (Reverse<i32>, Option<usize>, u32) {
@@ -104,24 +121,36 @@ impl State {
         self.ring.retain(|pair| self.jobs.iter().any(|job| job.pair == *pair));
     }
 
-    pub(super) fn assign(&mut self, chosen: &Job, worker: usize, is_promotion: bool) {
+    /// Assigns `started` on the turn or the promotion of `chosen`, which is usually the same job.
+    pub(super) fn assign(
+        &mut self,
+        chosen: &Job,
+        started: &Job,
+        worker: usize,
+        is_promotion: bool,
+    ) {
         let before = self.clone();
         for job in &mut self.jobs {
             let was_eligible = before.is_eligible(job, &before.workers[worker]);
-            if was_eligible && is_promotion {
+            if is_promotion && job.id == chosen.id {
+                job.stays_overdue = false;
+                job.passed = 0;
+            } else if was_eligible && is_promotion && started.id == chosen.id {
                 job.stays_overdue |= (job.since, job.id) < (chosen.since, chosen.id);
                 job.passed = 0;
-            } else if was_eligible || before.loses_limit_to(job, chosen) {
+            } else if was_eligible || before.loses_limit_to(job, started) {
                 job.passed += 1;
             }
         }
+
         self.ring.retain(|pair| *pair != chosen.pair);
         self.ring.push(chosen.pair);
-        self.remove(chosen.id);
+        self.remove(started.id);
+
         self.workers[worker].room -= 1;
-        self.task_room[chosen.pair.task] -= 1;
+        self.task_room[started.pair.task] -= 1;
         for limit in &mut self.limits {
-            if before.limit_key(chosen) == Some(&limit.key) {
+            if before.limit_key(started) == Some(&limit.key) {
                 limit.room = limit.room.saturating_sub(1);
             }
         }
@@ -134,6 +163,10 @@ impl State {
         worker.tasks.contains(&job.pair.task)
             && self.task_room[job.pair.task] > 0
             && !self.waits_for_limit(job)
+    }
+
+    pub(super) fn can_start(&self, job: &Job, worker: &Worker) -> bool {
+        worker.room > 0 && self.is_eligible(job, worker) && !self.avoids(job, worker)
     }
 
     fn limit_key(&self, job: &Job) -> Option<&String> {
