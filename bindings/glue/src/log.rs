@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use pinfold_recipes::FAILED_ATTEMPT;
+use pinfold_recipes::internal::JOB_LOG;
 use pinfold_system::internal::{ignore_poison, lock};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -277,8 +278,8 @@ impl Subscriber for Recorder {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
         let target = metadata.target();
         // Don't record the log events for failed task attempts. The binding reports those failures
-        // itself, because it has the original exception.
-        if target.starts_with("pinfold") && target != FAILED_ATTEMPT {
+        // itself, because it has the original exception. The steps of jobs are only for the commands.
+        if target.starts_with("pinfold") && target != FAILED_ATTEMPT && target != JOB_LOG {
             // The level can change at run time, so `tracing` must not cache the decision.
             Interest::sometimes()
         } else {

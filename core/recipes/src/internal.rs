@@ -12,6 +12,7 @@ pub use crate::tasks::claim::claim::drop_undelivered;
 pub use crate::tasks::handles::queue::rows::RelayedQueue;
 pub use crate::tasks::layout::acl::QUEUE_ACL_LIFETIME;
 pub use crate::tasks::model::return_reason::ReturnReason;
+pub use crate::tasks::operations::job_log::JOB_LOG;
 pub use crate::tasks::operations::row_receipts::Epoch;
 pub use crate::tasks::operations::row_receipts::removal::Trimmer;
 pub use crate::tasks::record::aliases::Aliases;

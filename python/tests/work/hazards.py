@@ -133,6 +133,14 @@ async def share(name: str, then: str = "return") -> int:
 
 
 @app.task
+async def compute_in_steps(name: str) -> None:
+    announce()
+    while not Path(name).exists():
+        time.sleep(0.6)
+        await asyncio.sleep(0)
+
+
+@app.task
 def sleep_with_cleanup() -> None:
     try:
         announce()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from pathlib import Path
 
+import pytest
 from supervised import PATIENCE, Supervisor, failure, submitter, supervise
 
 import pinfold
@@ -47,3 +48,27 @@ def test_crash_costs_the_waiting_jobs_nothing(tmp_path: Path, hosts: str) -> Non
             assert_each_ran_once(supervisor, others)
             assert "SIGSEGV" in failure(crash)
             assert len(supervisor.find(f"started {crash.id} ")) == 2
+
+
+def test_job_starts_beside_a_slow_event_loop_and_the_log_shows_how(
+    tmp_path: Path, hosts: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PINFOLD_LOG", "warn,pinfold_recipes::jobs=debug")
+    (tmp_path / "secret").touch()
+    with submitter(hosts) as app, supervise(tmp_path, hosts, "-p1", "-c10") as supervisor:
+        supervisor.wait_for_start(app.remote("compute_in_steps").submit("release"))
+
+        # A job that arrives just before the loop yields meets its first deadline.
+        for _ in range(20):
+            job = app.remote("share").submit("secret")
+            assert job.result(PATIENCE) == 1
+            supervisor.wait_for(f"completed a job job_id={job.id}")
+            if supervisor.find(f"returned a job job_id={job.id} .* not called in time"):
+                break
+
+        steps = supervisor.find(rf"(\w+) a job job_id={job.id} worker=\S+ reason=")
+        assert steps[:2] == ["assigning", "received"]
+        assert steps[-2:] == ["started", "completed"]
+        assert supervisor.find(f"returned a job job_id={job.id} .* not called in time")
+        assert supervisor.find(f"received a job job_id={job.id} .*an offer")
+        assert "secret" not in supervisor.output

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use super::attempt::{Attempts, Cancellation, Notice, Run};
 use super::handlers::HandlerTable;
 use super::{App, close};
+use crate::tasks::operations::job_log;
 use crate::tasks::runner::worker::AppWorker;
 use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
 use crate::tasks::worker::host::HostHandle;
@@ -145,6 +146,7 @@ impl LocalRunner {
             return drop(Box::pin(host.release(offer)).await);
         };
 
+        job_log::started(&offer.task, host.worker_id(), "the App is calling its handler");
         let (latest, mut reports) = watch::channel(String::new());
         let notify = Box::new(move |notice| match notice {
             Notice::Progress(json) => drop(latest.send_replace(json)),

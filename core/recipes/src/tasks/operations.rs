@@ -11,6 +11,7 @@ pub(crate) mod discards;
 pub(crate) mod failure_task;
 pub(crate) mod identity;
 pub(crate) mod inputs;
+pub(crate) mod job_log;
 pub(crate) mod locate;
 pub(crate) mod marked;
 pub(crate) mod metrics;

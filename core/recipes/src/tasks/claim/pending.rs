@@ -20,6 +20,7 @@ use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::master::backlog::Ready;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::inputs::Unresolved;
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{TaskId, assigned_head};
 
@@ -111,6 +112,7 @@ impl PendingClaim {
                 }
             }
 
+            job_log::started(task, worker, "the worker has claimed it");
             let held_task = held_task.batched(&self.batcher);
             let PendingClaim { client, registration, ticket, in_transit, .. } = self;
             let mut claim = Claim::new(&client, held_task, registration, ticket, in_transit);

@@ -42,6 +42,7 @@ use crate::tasks::master::schedules::Submitter;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::clock::refresh_server_time;
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::reclaim::Reclaimed;
 use crate::tasks::operations::retention::RetentionSweep;
 use crate::tasks::operations::retention::periods::Periods;
@@ -338,6 +339,7 @@ impl LeaderLoop<'_> {
         out: &mut Vec<Action>,
     ) -> Result<bool, TermEnd> {
         if let Err(error) = outcome {
+            job_log::not_assigned(&ready.task, worker, &error);
             let Some(failure) = self.classify_assign_error(error)? else { return Ok(true) };
             scheduler.on_assign_reply(worker, ready, Some(failure), out);
             return Ok(false);

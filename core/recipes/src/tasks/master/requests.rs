@@ -33,6 +33,7 @@ use crate::tasks::model::deadlines::{FoundStarts, Overdue};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::controls::{Controls, read_controls};
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::reclaim::{Keep, Reclaim, Reclaimed, vanished_failure};
 use crate::tasks::operations::settlement::{
     AttemptFailure, commit_settlement, expire_waiting_task, is_conflict_at,
@@ -172,7 +173,8 @@ impl<'a> Requests<'a> {
     pub(crate) fn send(&self, creator: &Creator, action: Action, in_flight: &mut InFlight) {
         let request = match action {
             Action::Emit(_) | Action::Fetch(_) => return,
-            Action::Assign { worker, ready, windows, .. } => {
+            Action::Assign { worker, ready, windows, precedence } => {
+                job_log::assigning(&ready.task, &worker, &ready.head, precedence);
                 let pending = self.assign(creator, &worker, &ready, &windows);
                 let write = OrderedWrite::Assignment { worker, ready };
                 return in_flight.writes.push_back((write, pending));

@@ -23,3 +23,21 @@ pub enum ReturnReason {
     /// The assignment has a cancellation mark, whose outcome replaces the return.
     Cancelled,
 }
+
+impl ReturnReason {
+    /// Returns the text for the log.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            ReturnReason::MissedHandover => {
+                "its handler was not called in time; the process or its event loop is busy"
+            }
+            ReturnReason::NoFreeSlot => "no slot became free for it",
+            ReturnReason::PrefetchEnded => "the worker has stopped prefetching",
+            ReturnReason::HostStalled => "the application does not start its jobs",
+            ReturnReason::Interrupted => "a stop, an outage or the end of a process interrupted it",
+            ReturnReason::Stopping => "the worker is stopping",
+            ReturnReason::InputUnavailable => "the result of an input is not available",
+            ReturnReason::Cancelled => "it was cancelled",
+        }
+    }
+}

@@ -13,6 +13,7 @@ use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::marked::MarkedTask;
 use crate::tasks::operations::settlement::{
     AttemptFailure, HeldTask, Settlement, commit_settlement, is_conflict_at,
@@ -134,6 +135,7 @@ impl Reclaim<'_> {
                     if self.failure.cause == Cause::Deadline {
                         log_missed_deadline(task, worker, &self.failure.reason);
                     }
+                    job_log::reclaimed(task, worker, self.reason(), is_started);
                     return Ok(if is_started { Reclaimed::Returned } else { Reclaimed::Withdrawn });
                 }
                 // The start record or the assignment has changed. A conflict in the caller's guard
@@ -142,6 +144,13 @@ impl Reclaim<'_> {
                     if (self.guard.len()..=delete_at).any(|at| is_conflict_at(&error, at)) => {}
                 Err(error) => return Err(error),
             }
+        }
+    }
+
+    fn reason(&self) -> &str {
+        match self.keep {
+            Keep::Started => "the worker did not start the offer in time",
+            _ => &self.failure.reason,
         }
     }
 

@@ -36,6 +36,7 @@ use crate::tasks::model::return_reason::ReturnReason;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress};
 use crate::tasks::operations::inputs::keep_ids;
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::operations::marked::MarkedTask;
 use crate::tasks::record::arguments::KeptArguments;
@@ -516,8 +517,14 @@ impl HeldTask {
             Some(batcher) if letter.is_none() => batcher.multi(ops).await,
             _ => commit_settlement(client, &self.layout, &self.task, ops).await.map(drop),
         };
-        let Err(error) = outcome else { return Ok(()) };
-        Box::pin(self.recover(client, settlement, &mut state, error, letter)).await
+        let outcome = match outcome {
+            Ok(()) => Ok(()),
+            Err(error) => {
+                Box::pin(self.recover(client, settlement, &mut state, error, letter)).await
+            }
+        };
+        job_log::settled(self, settlement, outcome.as_ref().err());
+        outcome
     }
 
     /// Returns the operations of a settlement for a multi that settles other tasks too. Returns
@@ -551,7 +558,10 @@ impl HeldTask {
         settlement: &Settlement,
         error: Error,
     ) -> Result<(), Error> {
-        self.recover(client, settlement, &mut *self.shared.state.lock().await, error, None).await
+        let mut state = self.shared.state.lock().await;
+        let outcome = self.recover(client, settlement, &mut state, error, None).await;
+        job_log::settled(self, settlement, outcome.as_ref().err());
+        outcome
     }
 
     /// Returns the operations of a settlement, and the dead letter that they create, if any.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::settlement::Failure;
 use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
 use crate::tasks::worker::host::HostHandle;
@@ -104,6 +105,7 @@ impl Worker {
                     // The task may have been revoked since its start was recorded.
                     let Some(slot) = started else { continue };
                     let Some(task) = host.resolved(&slot.assignment) else { continue };
+                    job_log::started(&task.task, host.worker_id(), "its handler is being called");
                     let handler = Arc::clone(&handler);
                     // Call the handler inside the spawned task, so that a panic before its first
                     // `.await` is also caught.

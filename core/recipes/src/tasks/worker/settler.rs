@@ -18,6 +18,7 @@ use tokio::task::coop::unconstrained;
 
 use crate::base::bulk::Batches;
 use crate::base::session::{ErrorClass, classify, wait_for_stop};
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::settlement::{Failure, HeldTask, Settlement};
 use crate::tasks::worker::held_tasks::HeldTasks;
 
@@ -137,6 +138,7 @@ impl Settler {
 
     fn finish_batch(&self, requests: Vec<SettlementRequest>) {
         for SettlementRequest { held_task, settlement, .. } in &requests {
+            job_log::settled(held_task, settlement, None);
             // A task with inputs is likely to be an input itself.
             if let Settlement::Done(result) = settlement
                 && held_task.has_placeholders()

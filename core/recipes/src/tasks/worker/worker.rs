@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use crate::base::events::EventQueue;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::identity::resolve_id;
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::settlement::Failure;
 use crate::tasks::record::WorkerHead;
 use crate::tasks::worker::assignment::{TaskRef, WorkerEvent, WorkerOptions};
@@ -139,8 +140,18 @@ impl Worker {
             .host
             .next_event(|table| table.next_started().map(WorkerEvent::Assigned), identity)
             .await?;
-        if let WorkerEvent::Revoked { task, token, .. } = &event {
-            self.host.free_slot(&(task.clone(), *token));
+        match &event {
+            WorkerEvent::Assigned(assignment) => {
+                job_log::started(
+                    &assignment.task,
+                    self.host.worker_id(),
+                    "the application has taken it",
+                );
+            }
+            WorkerEvent::Revoked { task, token, .. } => {
+                self.host.free_slot(&(task.clone(), *token))
+            }
+            WorkerEvent::SessionLost | WorkerEvent::SessionRenewed => {}
         }
         Some(event)
     }

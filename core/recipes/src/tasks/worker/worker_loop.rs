@@ -33,6 +33,7 @@ use crate::base::session::{
 };
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::Layout;
+use crate::tasks::model::return_reason::ReturnReason;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{Cause, TaskHead, TaskId, WorkerHead};
 use crate::tasks::worker::assignment::{WorkerEvent, WorkerOptions};
@@ -342,7 +343,8 @@ impl WorkerLoop {
         let Some((data, stat)) = none_if_unreadable(read.await)? else { return Ok(true) };
         match decode::<TaskHead>(&data) {
             Ok(record) if stat.czxid > registered => {
-                let held_task = HeldTask::new(&self.layout, id, task, record, &stat);
+                let mut held_task = HeldTask::new(&self.layout, id, task, record, &stat);
+                held_task.return_reason = Some(ReturnReason::Stopping);
                 held_task.settle(&self.client, &Settlement::Returned).await.map(|()| true)
             }
             _ => Ok(false),

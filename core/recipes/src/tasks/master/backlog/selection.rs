@@ -15,6 +15,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +43,18 @@ pub(crate) enum Precedence {
     RankOf(CompactId),
     /// This younger task with the same limit key is overdue.
     PromotionOf(CompactId),
+}
+
+impl fmt::Display for Precedence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Precedence::Rank => f.write_str("it is next in order"),
+            Precedence::Promotion => f.write_str("it has waited longest"),
+            Precedence::RankOf(younger) | Precedence::PromotionOf(younger) => {
+                write!(f, "it precedes {} within their limit key", younger.expand())
+            }
+        }
+    }
 }
 
 /// A task that comes next for some groups of workers.

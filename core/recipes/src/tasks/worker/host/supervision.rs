@@ -10,6 +10,7 @@ use super::HostHandle;
 use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
 use crate::tasks::model::return_reason::ReturnReason;
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::{Assignment, TaskRef};
@@ -173,6 +174,7 @@ impl HostHandle {
     /// Reports that the handler of a task has been called. Its start is recorded if it runs on.
     pub fn confirm_call(&self, task: &Assignment) {
         self.held_tasks.apply(|table| table.on_called(task));
+        job_log::started(&task.task, &self.id, "a process has called its handler");
     }
 
     /// Flags a task as one that may have crashed or blocked the process of its handler.

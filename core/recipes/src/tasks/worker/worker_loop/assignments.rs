@@ -30,6 +30,7 @@ use crate::tasks::layout::QueueNode;
 use crate::tasks::model::return_reason::ReturnReason;
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::inputs::Unresolved;
+use crate::tasks::operations::job_log;
 use crate::tasks::operations::locate::revocation_reason;
 use crate::tasks::operations::settlement::{HeldTask, Settlement, commit_settlement};
 use crate::tasks::record::starts::StartRecord;
@@ -339,6 +340,7 @@ impl<'a> PendingReads<'a> {
 
     fn emit_revocation(&mut self, cause: Cause, reason: String) {
         if let Some((task, token)) = self.revoked.pop_front() {
+            job_log::revoked(&task, &self.worker.options.id, cause);
             self.worker.events.push(WorkerEvent::Revoked { task, token, cause, reason });
         }
     }
@@ -420,7 +422,8 @@ impl<'a> PendingReads<'a> {
         if stat.czxid <= self.registered {
             return self.starts.inherit(task, stat.czxid);
         }
-        if !self.worker.held_tasks.read(|table| table.is_recorded(&task, stat.czxid)) {
+        let is_recorded = self.worker.held_tasks.read(|table| table.is_recorded(&task, stat.czxid));
+        if !is_recorded {
             self.starts.insert(task.clone(), stat.czxid);
         }
 
@@ -431,6 +434,9 @@ impl<'a> PendingReads<'a> {
         let worker = self.worker;
         let held_task =
             HeldTask::new(&worker.layout, &worker.options.id, &task, (head, payload), stat);
+        if !is_recorded {
+            job_log::received(&held_task);
+        }
         if !held_task.head.options.needs.function_is_in(&worker.options.abilities) {
             return self.decline(held_task);
         }
