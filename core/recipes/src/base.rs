@@ -7,6 +7,7 @@ pub(crate) mod exactly_once;
 pub(crate) mod failpoint;
 pub(crate) mod guard;
 pub(crate) mod in_transit;
+pub(crate) mod invariants;
 pub(crate) mod owned_znode;
 pub(crate) mod packed_map;
 pub(crate) mod payload;

@@ -1,6 +1,7 @@
 //! The exports that only Pinfold's own crates use. They can change with any release.
 
 pub use crate::app::template::{Calls, Dialect, Retention, SubmitOnce, Template, Templates};
+pub use crate::base::invariants::enable_invariant_checks;
 pub use crate::data::cache::wait_until_loaded;
 pub use crate::data::view::View;
 pub use crate::lock::hold::DISMISSED;

@@ -41,6 +41,7 @@ impl Fixture {
 
     /// Starts an embedded server, even if `PINFOLD_TEST_HOSTS` is set.
     pub(crate) fn embedded() -> Fixture {
+        pinfold_recipes::internal::enable_invariant_checks();
         let builder = Server::builder().tick_time_ms(100).property("maxSessionTimeout", "20000");
         let server = builder.and_then(Builder::start).expect("failed to start the server");
         let hosts = server.address();

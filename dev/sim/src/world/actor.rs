@@ -34,6 +34,7 @@ impl Actor {
     /// first. Without the cfg, the runtime picks its own seed. `cargo x sim` always sets the cfg.
     pub(crate) fn new(seed: u64) -> Actor {
         install_panic_hook();
+        pinfold_recipes::internal::enable_invariant_checks();
         let mut builder = Builder::new_current_thread();
         builder.enable_time().start_paused(true);
         #[cfg(tokio_unstable)]

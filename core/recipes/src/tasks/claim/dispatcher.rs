@@ -245,6 +245,7 @@ impl Dispatcher {
             }
         }
         self.policy.finish_pass();
+        self.backlog.check_invariants();
         Ok(())
     }
 

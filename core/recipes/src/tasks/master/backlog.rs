@@ -11,6 +11,7 @@
 mod blocked;
 mod cache;
 pub(crate) mod hidden;
+mod invariants;
 mod lane;
 mod lanes;
 mod limits;

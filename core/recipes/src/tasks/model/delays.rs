@@ -139,6 +139,10 @@ impl Delays {
         Some(task)
     }
 
+    pub(crate) fn timers(&self) -> impl Iterator<Item = (Moment, CompactId)> {
+        self.by_timer.keys()
+    }
+
     pub(crate) fn next_timer(&self) -> Option<Moment> {
         self.by_timer.first_key().map(|(timer, _)| timer)
     }

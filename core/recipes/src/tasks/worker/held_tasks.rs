@@ -118,6 +118,8 @@ impl HeldTasks {
         let before = advertised(&table);
         let was_watched = table.is_watched();
         let outcome = update(&mut table);
+        table.check_invariants();
+
         if advertised(&table) != before {
             self.usable.send_replace(table.usable_capacity());
         }

@@ -79,6 +79,10 @@ impl Slots {
         self.taken.get(key).is_some_and(|occupant| !matches!(occupant, Occupant::Offer(_)))
     }
 
+    pub(crate) fn has_offer(&self, key: &AssignmentKey) -> bool {
+        matches!(self.taken.get(key), Some(Occupant::Offer(_)))
+    }
+
     pub(crate) fn is_lingering(&self, key: &AssignmentKey) -> bool {
         self.taken.get(key) == Some(&Occupant::LingeringHandler)
     }
@@ -195,7 +199,7 @@ impl Slots {
 
     /// Frees a slot unless a handler occupies it.
     pub(crate) fn free_offer(&mut self, key: &AssignmentKey) {
-        if let Some(Occupant::Offer(_)) = self.taken.get(key) {
+        if self.has_offer(key) {
             self.free(key);
         }
     }
@@ -218,5 +222,27 @@ impl Slots {
             }
         }
         lingering
+    }
+
+    /// Checks that the other fields describe exactly the occupants of the slots.
+    pub(crate) fn check_invariants(&self) {
+        let mut queued = 0;
+        let mut revoked = Vec::new();
+        for (key, occupant) in &self.taken {
+            match occupant {
+                Occupant::Offer(_) => {}
+                Occupant::Handler => queued += usize::from(self.queued.contains(&key.0)),
+                Occupant::RevokedHandler(_) | Occupant::LingeringHandler => revoked.push(key),
+            }
+        }
+
+        assert_eq!(self.queued.len(), queued, "the queued tasks");
+        assert_eq!(Vec::from_iter(self.limit_keys.keys()), revoked, "the handlers with limit keys");
+        assert_eq!(Vec::from_iter(self.awaited_since.keys()), revoked, "the revoked handlers");
+        assert_eq!(
+            self.lingering_handlers,
+            self.lingering_tasks().count(),
+            "the lingering handlers"
+        );
     }
 }

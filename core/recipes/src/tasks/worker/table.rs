@@ -13,6 +13,7 @@
 
 mod handover;
 mod interruption;
+mod invariants;
 mod replies;
 mod starts;
 

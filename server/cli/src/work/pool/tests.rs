@@ -1,6 +1,7 @@
 //! Tests of the pool's decisions, with a simulated clock and without processes.
 
 mod extra_children;
+mod invariants;
 mod queues;
 mod stopping;
 
@@ -67,6 +68,7 @@ impl Scene {
 
     fn plan(&mut self) -> Vec<String> {
         let commands = self.pool.plan(self.now);
+        self.pool.check_invariants();
         let decisions =
             commands.into_iter().filter(|command| !matches!(command, PoolCommand::Called(..)));
         decisions.map(|command| self.describe(command)).collect()

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use tokio::time::Instant;
 
 use super::{Backlog, Ready, Slot, Source, size};
+use crate::base::packed_map::PackedMap;
 use crate::tasks::record::compact::CompactId;
 
 /// The records of blocked tasks may take this fraction of the budget, in addition to it.
@@ -23,6 +24,17 @@ pub(super) struct BlockedRecords {
 impl BlockedRecords {
     pub(super) fn remove(&mut self, task: CompactId) -> Option<(Ready, Instant)> {
         self.records.remove(&task).inspect(|(ready, _)| self.bytes -= size(ready))
+    }
+
+    pub(super) fn check_invariants(&self, slots: &PackedMap<CompactId, Slot>) {
+        let mut bytes = 0;
+        for (task, (ready, _)) in &self.records {
+            let is_blocked =
+                matches!(slots.get(*task), Some(Slot::Unread { source: Source::Block, .. }));
+            assert!(is_blocked, "{task:?} has a record among the blocked tasks");
+            bytes += size(ready);
+        }
+        assert_eq!(self.bytes, bytes, "the size of the blocked records");
     }
 }
 

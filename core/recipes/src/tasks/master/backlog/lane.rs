@@ -5,7 +5,7 @@
 //! form one pair for each priority, which puts them in the order of their IDs.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BTreeSet, BinaryHeap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
@@ -234,6 +234,43 @@ impl Lane {
             }
         }
         upcoming
+    }
+
+    pub(super) fn limited_queues(&self) -> impl Iterator<Item = QueueId> {
+        self.queues.keys().copied().filter(|id| *id != UNLIMITED)
+    }
+
+    /// Checks that the lane's indexes hold exactly the entries that its queues imply.
+    pub(super) fn check_invariants(&self) {
+        let mut len = 0;
+        let mut heads = 0;
+        let mut ages = BTreeSet::new();
+        let mut unshown = BTreeSet::new();
+        for (&id, queue) in &self.queues {
+            let mut tasks = queue.unshown.checked_task_count();
+            for (pair, line) in queue.shown.iter() {
+                let head = line.first_key().and_then(|head| self.heads.get(*pair)?.get(head));
+                assert_eq!(head, Some(&id), "the head of a shown line");
+                tasks += line.len();
+                heads += 1;
+            }
+            assert!(tasks > 0, "queue {id} is empty");
+            assert_eq!(queue.ages.len(), tasks, "the ages of queue {id}");
+
+            len += tasks;
+            if queue.is_open() {
+                ages.extend(queue.ages.first_key().map(|age| (age, id)));
+                unshown.extend(queue.unshown.lower_bound().map(|place| (place, id)));
+            }
+        }
+
+        assert_eq!(self.len, len, "the length of a lane");
+        assert_eq!(self.heads.checked_task_count(), heads, "the heads of a lane");
+        assert!(self.ages.keys().eq(ages), "the ages of a lane differ from its open queues");
+        assert!(
+            self.unshown.keys().eq(unshown),
+            "the bounds of a lane differ from its open queues"
+        );
     }
 }
 

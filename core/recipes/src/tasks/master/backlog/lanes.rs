@@ -129,11 +129,20 @@ impl Lanes {
         self.all[index].as_deref_mut()
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = (LaneIndex, &Lane)> {
+        self.all.iter().enumerate().filter_map(|(index, lane)| Some((index, lane.as_deref()?)))
+    }
+
+    pub(super) fn find(&self, id: &LaneId) -> Option<LaneIndex> {
+        self.served.get(id).or_else(|| self.unserved.get(id)).copied()
+    }
+
     /// Returns the index of a lane, which is created if it does not exist.
     pub(super) fn entry(&mut self, id: &LaneId) -> LaneIndex {
-        if let Some(index) = self.served.get(id).or_else(|| self.unserved.get(id)) {
-            return *index;
+        if let Some(index) = self.find(id) {
+            return index;
         }
+
         let index = self.vacant.pop().unwrap_or_else(|| {
             self.all.push(None);
             self.all.len() - 1
@@ -234,5 +243,35 @@ impl Lanes {
             self.update_groups(index);
         }
         freed
+    }
+
+    /// Checks each lane, and that it is listed for exactly the groups that can take its tasks.
+    pub(super) fn check_invariants(&self) {
+        let mut by_group = vec![BTreeSet::new(); self.abilities.len()];
+        let mut isolated = BTreeSet::new();
+        for (index, lane) in self.iter() {
+            lane.check_invariants();
+            assert!(lane.len > 0, "lane {index} is empty");
+
+            let is_held = self.held.contains(lane.id.needs.function());
+            let groups = if is_held { Vec::new() } else { groups_of(&lane.id, &self.abilities) };
+            assert_eq!(lane.groups, groups, "the groups of lane {index}");
+            let lanes = if groups.is_empty() { &self.unserved } else { &self.served };
+            assert_eq!(lanes.get(&lane.id), Some(&index), "the entry of lane {index}");
+
+            if lane.is_open() {
+                for group in groups {
+                    let open =
+                        if lane.id.is_isolated() { &mut isolated } else { &mut by_group[group] };
+                    open.insert(index);
+                }
+            }
+        }
+
+        let lanes = self.iter().count();
+        assert_eq!(self.served.len() + self.unserved.len(), lanes, "the number of lanes");
+        assert_eq!(self.vacant.len(), self.all.len() - lanes, "the vacant positions");
+        assert_eq!(self.by_group, by_group, "the open lanes of each group");
+        assert_eq!(self.isolated, isolated, "the open lanes of isolated attempts");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::lanes::LaneIndex;
+use super::lanes::{LaneIndex, Lanes};
 use super::queue::{Queue, QueueId, Rank, UNLIMITED};
 use super::{Backlog, LaneId, Metadata};
 use crate::tasks::record::compact::{CompactId, Moment};
@@ -28,15 +28,22 @@ pub(super) struct LimitKeys {
 }
 
 impl LimitKeys {
+    /// Returns the queue for a task of `lane`, if it exists.
+    pub(super) fn find(&self, lane: LaneIndex, metadata: &Metadata) -> Option<QueueId> {
+        let Some(limit) = &metadata.profile.limit else { return Some(UNLIMITED) };
+        let mut queues = self.sharing(metadata).iter();
+        queues.find(|queue| queue.lane == lane && queue.limit == *limit).map(|queue| queue.id)
+    }
+
     /// Returns the queue of a task that is entering or leaving `lane`.
     pub(super) fn queue_for(&mut self, lane: LaneIndex, metadata: &Metadata) -> QueueId {
         let Some(limit) = &metadata.profile.limit else { return UNLIMITED };
         self.changed.insert(limit.key.clone());
-        let queues = self.queues.entry(limit.key.clone()).or_default();
-        if let Some(queue) = queues.iter().find(|queue| queue.lane == lane && queue.limit == *limit)
-        {
-            return queue.id;
+        if let Some(id) = self.find(lane, metadata) {
+            return id;
         }
+
+        let queues = self.queues.entry(limit.key.clone()).or_default();
         self.last_id += 1;
         queues.reserve_exact(1);
         queues.push(LimitedQueue { lane, id: self.last_id, limit: Arc::clone(limit) });
@@ -56,6 +63,18 @@ impl LimitKeys {
     fn sharing(&self, metadata: &Metadata) -> &[LimitedQueue] {
         let queues = metadata.profile.limit.as_ref().and_then(|limit| self.queues.get(&limit.key));
         queues.map_or(&[], Vec::as_slice)
+    }
+
+    /// Checks that the keys list exactly the limited queues of `lanes`.
+    pub(super) fn check_invariants(&self, lanes: &Lanes) {
+        assert!(self.queues.values().all(|queues| !queues.is_empty()), "a key has no queue");
+        let listed: BTreeSet<_> =
+            self.queues.values().flatten().map(|queue| (queue.lane, queue.id)).collect();
+        let mut existing = BTreeSet::new();
+        for (index, lane) in lanes.iter() {
+            existing.extend(lane.limited_queues().map(|id| (index, id)));
+        }
+        assert_eq!(listed, existing, "the queues of the limit keys");
     }
 }
 

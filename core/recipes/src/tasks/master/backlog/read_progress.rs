@@ -36,6 +36,10 @@ pub(super) struct Rounds {
 }
 
 impl Rounds {
+    pub(super) fn unread(&self) -> usize {
+        self.unread
+    }
+
     pub(super) fn on_added(&mut self) {
         self.unread += 1;
     }

@@ -109,6 +109,21 @@ impl Ring {
             self.ids.shrink_to_fit();
         }
     }
+
+    /// Checks that the ring counts exactly those of `tasks` that are due.
+    pub(super) fn check_invariants<'a>(&self, tasks: impl Iterator<Item = &'a Metadata>) {
+        let mut counts = FxHashMap::<PairId, usize>::default();
+        for metadata in tasks {
+            let Some(id) = metadata.pair else { continue };
+            assert_eq!(self.ids.get(&PairName::of(metadata)), Some(&id), "the pair of a task");
+            *counts.entry(id).or_default() += 1;
+        }
+
+        let stored: FxHashMap<_, _> =
+            self.pairs.iter().map(|(id, pair)| (*id, pair.tasks)).collect();
+        assert_eq!(stored, counts, "the tasks of each pair");
+        assert_eq!(self.ids.len(), self.pairs.len(), "the names of the pairs");
+    }
 }
 
 /// Some tasks of one pair, oldest first, each with a value.
@@ -167,6 +182,16 @@ impl<V> Lines<V> {
         let member = self.members.remove(pair)?;
         self.places.remove(member.place);
         Some(member.line)
+    }
+
+    /// Checks that each line has a place and a task, and returns the number of all tasks.
+    pub(super) fn checked_task_count(&self) -> usize {
+        assert_eq!(self.places.len(), self.members.len(), "the places of the lines");
+        for (pair, Member { place, line }) in self.members.iter() {
+            assert!(self.places.contains(*place), "the line of pair {pair} has no place");
+            assert!(!line.is_empty(), "the line of pair {pair} is empty");
+        }
+        self.members.iter().map(|(_, member)| member.line.len()).sum()
     }
 
     /// Returns a place that no line precedes.

@@ -208,6 +208,13 @@ impl Profiles {
         }
     }
 
+    /// Checks that `tasks` references exist apart from the set's own, and that no profile is unused.
+    pub(super) fn check_invariants(&self, tasks: usize) {
+        let mut users = self.all.iter().map(|profile| Arc::strong_count(profile) - 1);
+        assert_eq!(users.clone().sum::<usize>(), tasks, "the references to profiles");
+        assert!(users.all(|users| users > 0), "a profile has outlived its tasks");
+    }
+
     #[cfg(test)]
     pub(super) fn has_limit(&self) -> bool {
         self.all.iter().any(|profile| profile.limit.is_some())

@@ -70,6 +70,7 @@ impl Scheduler {
         if !fetches.is_empty() {
             out.push(Action::Fetch(fetches));
         }
+        self.backlog.check_invariants();
     }
 
     /// Assigns tasks, unless the scheduler must first read the backlog or wait after a rejection.

@@ -31,6 +31,10 @@ impl Replies {
         self.silent_since = self.are_awaited().then_some(now);
     }
 
+    pub(super) fn awaited(&self) -> usize {
+        self.awaited
+    }
+
     pub(super) fn are_awaited(&self) -> bool {
         self.awaited > 0
     }

@@ -24,6 +24,7 @@ const STEPS: usize = 100;
 const MAX_BACKLOG: usize = 40;
 /// The scheduler looks no further than this for a retry that accepts a worker.
 const MAX_RETRIES: usize = 32;
+const MAX_JITTER_MS: u64 = 20;
 
 /// A scheduler and the state of the rule, which receive the same events.
 struct History {
@@ -48,6 +49,7 @@ struct History {
 fn describe(job: &Job, limits: &[Arc<KeyLimit>], ready: &mut Ready) {
     ready.limit = job.limit.map(|limit| Arc::clone(&limits[limit]));
     ready.head.history.failed_on = job.failed_on.iter().cloned().collect();
+    ready.head.scheduling.keep_apart_ms = if job.has_crashed { 60_000 } else { 0 };
     let options = &mut ready.head.options;
     options.needs = Needs::new(TASKS[job.pair.task], &[]);
     options.priority = job.pair.priority;
@@ -129,6 +131,7 @@ impl History {
             pair,
             limit,
             failed_on: None,
+            has_crashed: false,
             due: now,
             since: now,
             passed: 0,
@@ -142,7 +145,9 @@ impl History {
         job.passed = 0;
         job.stays_overdue = false;
         job.due = now;
-        job.since = now - (now - job.since).min(Duration::from_secs(10));
+        // The master estimates the wait on the servers' clock, so a later job can seem older.
+        let jitter = Duration::from_millis(self.random.u64(..MAX_JITTER_MS));
+        job.since = now - (now - job.since + jitter).min(Duration::from_secs(10));
         if self.random.f32() < 0.15 {
             job.due += Duration::from_millis(self.random.u64(1..3_000));
             job.since = job.due;
@@ -183,7 +188,7 @@ impl History {
         }
     }
 
-    /// Lets some assigned jobs succeed, fail or return.
+    /// Lets some assigned jobs succeed, fail, crash or return.
     fn end_jobs(&mut self) {
         for (mut job, worker) in std::mem::take(&mut self.assigned) {
             if self.random.f32() >= self.speeds[worker] {
@@ -201,6 +206,7 @@ impl History {
             self.notify(QueueNode::Assignment(worker.clone(), task(job.id)), EventKind::Deleted);
             if self.random.bool() {
                 job.failed_on = Some(worker);
+                job.has_crashed |= self.random.f32() < 0.3;
             }
             self.enqueue(job);
         }

@@ -13,6 +13,8 @@ pub(super) struct Job {
     /// The position of the job's limit in [`State::limits`].
     pub(super) limit: Option<usize>,
     pub(super) failed_on: Option<String>,
+    /// Whether the job was running when a worker crashed, so that it needs a process of its own.
+    pub(super) has_crashed: bool,
     /// The time at which the job last became due.
     pub(super) due: Instant,
     /// The start of its wait, which is earlier if a worker has returned it.
@@ -186,7 +188,9 @@ impl State {
 
     /// Returns the jobs that a limit holds back or releases together with `job`.
     fn alike(&self, job: &Job) -> impl Iterator<Item = &Job> {
-        let kind = |job: &Job| (job.limit, job.pair.key.is_some(), job.failed_on.is_some());
+        let kind = |job: &Job| {
+            (job.limit, job.pair.key.is_some(), job.failed_on.is_some(), job.has_crashed)
+        };
         let same_task = self.jobs.iter().filter(|other| other.pair.task == job.pair.task);
         same_task.filter(move |other| kind(other) == kind(job))
     }
@@ -199,7 +203,17 @@ impl State {
                 || self.alike(job).all(|other| self.rank(blocked, true) < self.rank(other, true))
         };
         let mut blocked = self.sharing_limit(job).filter(|other| self.room(other) == 0);
-        job.limit.is_some() && (self.room(job) == 0 || blocked.any(is_earlier))
+        job.limit.is_some()
+            && (self.room(job) == 0 || blocked.any(is_earlier) || self.waits_for_crashed_job(job))
+    }
+
+    /// Returns `true` if an earlier job that has crashed keeps the last place of the job's limit.
+    fn waits_for_crashed_job(&self, job: &Job) -> bool {
+        self.sharing_limit(job).any(|crashed| {
+            crashed.has_crashed
+                && self.room(crashed) == 1
+                && self.alike(job).all(|other| self.rank(crashed, true) < self.rank(other, true))
+        })
     }
 
     /// Returns `true` if `chosen` passes `job` within their limit key, on whichever worker.

@@ -1,0 +1,76 @@
+//! Checks that the sets, the slots and the counters of a table agree with its entries.
+
+use std::collections::BTreeSet;
+
+use super::{Entry, InputState, Stage, TaskTable};
+use crate::base::invariants::should_check;
+
+impl TaskTable {
+    /// Panics if the table is inconsistent. Does nothing outside of tests and simulations.
+    pub(crate) fn check_invariants(&self) {
+        if !should_check(self.entries.len()) {
+            return;
+        }
+        self.slots.check_invariants();
+        for entry in self.entries.values() {
+            self.check_entry(entry);
+        }
+
+        let keys = |is_in_set: fn(&Stage) -> bool| -> BTreeSet<_> {
+            self.entries.values().filter(|entry| is_in_set(&entry.stage)).map(Entry::key).collect()
+        };
+        assert_eq!(self.waiting, keys(|stage| matches!(stage, Stage::Waiting)), "waiting tasks");
+        assert_eq!(
+            self.starting,
+            keys(|stage| matches!(stage, Stage::Starting(_))),
+            "starting tasks"
+        );
+        assert_eq!(self.ready, keys(|stage| matches!(stage, Stage::Ready)), "ready tasks");
+
+        // More replies are awaited if a later assignment has replaced an entry that was settling.
+        let settlements = self.entries.values().filter(|entry| entry.settling).count();
+        let writes = settlements + usize::from(self.is_record_due);
+        assert!(self.replies.awaited() >= writes, "a write is not counted as awaited");
+    }
+
+    /// Checks that an entry has what it needs to leave its stage.
+    fn check_entry(&self, entry: &Entry) {
+        let key = entry.key();
+        let (token, task) = &key;
+        let stage = &entry.stage;
+        if entry.settling {
+            let has_ended =
+                matches!(stage, Stage::Running | Stage::Refused | Stage::Interrupted(_));
+            assert!(has_ended, "{task} is {stage:?} during its settlement");
+            return;
+        }
+
+        match stage {
+            Stage::Offered => assert!(self.slots.has_offer(&key), "{task} has no deadline"),
+            Stage::Starting(_) | Stage::Resolving(_) | Stage::Ready => {
+                assert!(self.slots.has_handler(&key), "{task} is {stage:?} without a slot");
+            }
+            Stage::Handed => {
+                assert_eq!(self.handed.get(token), Some(task), "the handed task of a token");
+                assert!(
+                    self.slots.has_offer(&key) && self.is_watched,
+                    "{task} is never taken back"
+                );
+            }
+            Stage::Running => {
+                assert!(
+                    entry.is_recorded || self.is_watched,
+                    "the start of {task} is never recorded"
+                );
+            }
+            Stage::Interrupted(_) => {
+                assert!(self.interrupted.contains(&key), "{task} is never settled");
+            }
+            Stage::Waiting | Stage::Refused => {}
+        }
+
+        if matches!(stage, Stage::Ready | Stage::Handed | Stage::Running) {
+            assert!(matches!(entry.inputs, InputState::Ready(_)), "{task} lacks its inputs");
+        }
+    }
+}
