@@ -625,9 +625,11 @@ impl<'a> Supervisor<'a> {
 
         let may_run =
             if delivery.needs_dispatch { host.dispatch(task) } else { host.holds(&**task) };
-        let held = may_run.then(|| host.resolved(task).zip(host.details(&**task))).flatten();
-        let Some((task, details)) = held else {
+        if !may_run {
             // The worker has lost the task, or the servers have fallen silent.
+            return self.pool.on_start_recorded(*id, false, Instant::now());
+        }
+        let (Some(task), Some(details)) = (host.resolved(task), host.details(&**task)) else {
             return self.pool.on_start_recorded(*id, false, Instant::now());
         };
 

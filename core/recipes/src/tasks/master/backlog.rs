@@ -191,9 +191,9 @@ impl Backlog {
             self.rounds.on_added();
         }
         self.slots.insert(task, Slot::Unread { generation: self.generation, source });
-        match self.listed.as_mut().filter(|_| source == Source::Listing) {
-            Some(listed) => listed.tasks.add(task),
-            None => self.unread.add(task),
+        match &mut self.listed {
+            Some(listed) if source == Source::Listing => listed.tasks.add(task),
+            _ => self.unread.add(task),
         }
     }
 
@@ -230,7 +230,9 @@ impl Backlog {
         match self.slots.remove(task) {
             Some(Slot::Unread { generation, source }) => {
                 self.unread.remove(task);
-                self.listed.as_mut().and_then(|listed| listed.tasks.remove(task));
+                if let Some(listed) = &mut self.listed {
+                    listed.tasks.remove(task);
+                }
                 self.blocked.remove(task);
                 if source.is_first_read() {
                     self.rounds.on_read(generation);
@@ -272,6 +274,7 @@ impl Backlog {
         let place = self.ring.place(metadata.pair?);
         let ready = self.lanes[lane].records.remove(task);
         self.bytes -= ready.as_ref().map_or(0, size);
+
         let id = self.limit_keys.queue_for(lane, metadata);
         let was_last = self.lanes.change(lane, id, |queue, heads| {
             queue.remove(Age { since: metadata.since, task }, place, heads);
@@ -318,11 +321,16 @@ impl Backlog {
         let (Some(ready), Some(slot)) = (ready, self.slots.get_mut(task)) else {
             return self.remove_slot(task);
         };
+
+        // A task that is only read again for its payload keeps its place and its timers.
         if let Slot::Unread { generation, source } = *slot {
             if source.is_first_read() {
                 self.rounds.on_read(generation);
             }
-            self.listed.as_mut().and_then(|listed| listed.tasks.remove(task));
+            if let Some(listed) = &mut self.listed {
+                listed.tasks.remove(task);
+            }
+
             let profile = self.profiles.acquire(&ready);
             let mut metadata = Metadata::new(&ready, generation, source, profile, now);
             if let Some((version, expires)) = self.earlier_deadlines.remove(&task)
@@ -335,12 +343,14 @@ impl Backlog {
             }
             *slot = Slot::Read(metadata);
         }
+
         let Some(metadata) = slot.metadata_mut() else { return };
         // The record may have changed since the first read, in which case an event will follow.
         metadata.set_size(&ready);
         let now = Moment::from(now);
         metadata.has_expired |= metadata.expires <= now;
         let metadata = metadata.clone();
+
         if metadata.has_expired {
             self.watch_start_deadline(task, &metadata);
         } else if metadata.queued > now {
@@ -368,6 +378,7 @@ impl Backlog {
                 self.align_wait(lane, id, place.pair, task);
             }
         }
+
         match ready.filter(|ready| ready.omitted == 0) {
             Some(ready) => self.cache(lane, task, ready),
             None => self.may_refill = true,
@@ -504,6 +515,8 @@ impl Backlog {
                 self.insert_unread(task, Source::Rejection);
             }
         }
+
+        // An expired task keeps a timer, because the write of its dead letter can fail.
         let mut expired = Vec::new();
         while let Some(task) = pop_due(&mut self.expiring, now) {
             let Some(slot) = self.slots.get_mut(task) else { continue };

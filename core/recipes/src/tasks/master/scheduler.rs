@@ -150,6 +150,7 @@ impl Scheduler {
         out.extend(
             writes.chunks(WINDOWS_PER_WRITE).map(|chunk| Action::WriteWindows(chunk.to_vec())),
         );
+
         for overdue in self.deadlines.tick(self.now) {
             if self.deadlines.missed_heartbeat(&overdue.task) {
                 out.push(Action::CheckProgress(overdue));
@@ -157,6 +158,7 @@ impl Scheduler {
                 self.revoke(overdue, out);
             }
         }
+
         while self.reclaim_retries.first().is_some_and(|(at, ..)| *at <= self.now) {
             let Some((_, worker, task)) = self.reclaim_retries.pop_first() else { break };
             if self.orphans.contains(&(worker.clone(), task.clone())) {
@@ -213,6 +215,7 @@ impl Scheduler {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
         state.occupy(task, terms, self.now);
         let limits = TimeLimits::new(terms.timeouts, terms.turn, state.isolates());
+
         // An assignment can reach a worker of an earlier release that has just taken over the ID.
         let records_starts = state.head.as_ref().is_none_or(|head| head.records_starts);
         if terms.is_ordinary && records_starts {
@@ -348,6 +351,7 @@ impl Scheduler {
         if let Some(terms) = &terms {
             self.track(&worker, &task, terms, Duration::ZERO);
         }
+
         // The scan may have reported this assignment already.
         if !self.is_owner(&worker, &task) {
             if terms.is_none() {
@@ -415,6 +419,7 @@ impl Scheduler {
                 state.downloads.remove(task);
             }
         }
+
         overdue.retain(|task| self.is_owner(worker, task));
         if !overdue.is_empty() {
             let tasks = overdue.len();
@@ -441,6 +446,7 @@ impl Scheduler {
         }
         self.limiter.on_worker_left(&worker, self.now);
         out.push(Action::Emit(MasterEvent::WorkerLeft { worker: worker.clone() }));
+
         let mut tasks: Vec<TaskId> = state.assigned.into_iter().collect();
         tasks.sort_unstable();
         if tasks.is_empty() {

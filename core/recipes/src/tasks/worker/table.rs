@@ -324,6 +324,7 @@ impl TaskTable {
         let entry = self.entries.get_mut(task)?;
         let key = entry.key();
         entry.since = Instant::now();
+
         match std::mem::replace(&mut entry.stage, stage) {
             Stage::Waiting => {
                 self.waiting.remove(&key);
@@ -338,6 +339,7 @@ impl TaskTable {
             }
             _ => {}
         }
+
         match entry.stage {
             Stage::Starting(_) => {
                 self.starting.insert(key);
@@ -374,6 +376,7 @@ impl TaskTable {
             return None;
         }
         let revoked = self.remove(&task);
+
         let inputs =
             if held_task.has_placeholders() { InputState::Unread } else { InputState::Ready(None) };
         let since = Instant::now();
@@ -396,14 +399,18 @@ impl TaskTable {
     /// Removes a task unless it is being settled. Returns its fencing token if it was running, in
     /// which case the application must be notified.
     pub(crate) fn remove(&mut self, task: &TaskId) -> Option<i64> {
-        self.entries.get(task).filter(|entry| !entry.settling)?;
+        if self.entries.get(task)?.settling {
+            return None;
+        }
         self.refuse(task);
         let entry = self.entries.remove(task)?;
 
         // A running handler outlives its entry, and keeps its slot until it returns.
         let Stage::Running = entry.stage else { return None };
-        let is_hidden = is_planted(&entry.client, Failpoint::HideRevokedHandlers);
-        let limit_keys = entry.held_task.head.limit_keys().map(|key| key.filter(|_| !is_hidden));
+        let mut limit_keys = entry.held_task.head.limit_keys();
+        if is_planted(&entry.client, Failpoint::HideRevokedHandlers) {
+            limit_keys.fill(None);
+        }
         self.slots.revoke(&entry.key(), limit_keys, Instant::now());
         if is_planted(&entry.client, Failpoint::FreeRevokedSlot) {
             self.slots.free(&entry.key());
@@ -417,6 +424,11 @@ impl TaskTable {
             self.is_stalled && self.slots.overdue_offers(Instant::now()).next().is_some();
     }
 
+    /// Returns the oldest waiting task if a slot is free for it.
+    fn next_for_free_slot(&self) -> Option<AssignmentKey> {
+        if self.slots.has_room() { self.waiting.first().cloned() } else { None }
+    }
+
     /// Gives a free slot to the oldest waiting task, and returns the task as an offer.
     pub(crate) fn next_offer(&mut self) -> Option<Assignment> {
         self.on_asked();
@@ -425,7 +437,10 @@ impl TaskTable {
             || (self.slots.has_room_with(self.queue_length()) && self.runs_at_once(&key.1))
             // One process can be idle while tasks wait in another.
             || (self.queue_room > 0 && self.slots.has_room_with(self.slots.queued()));
-        has_room.then(|| self.offer(key))?.map(Entry::assignment)
+        if !has_room {
+            return None;
+        }
+        self.offer(key).map(Entry::assignment)
     }
 
     fn offer(&mut self, key: AssignmentKey) -> Option<&Entry> {
@@ -463,8 +478,10 @@ impl TaskTable {
         task: &TaskId,
         token: Option<i64>,
     ) -> Option<(Arc<HeldTask>, Client)> {
-        let entry = self.entries.get(task).filter(|entry| entry.is_open(token));
-        entry.filter(|entry| !matches!(entry.stage, Stage::Waiting))?;
+        let entry = self.entries.get(task)?;
+        if !entry.is_open(token) || matches!(entry.stage, Stage::Waiting) {
+            return None;
+        }
 
         // A task that is not running yet must not reach a handler during its settlement.
         self.refuse(task);
@@ -496,11 +513,16 @@ impl TaskTable {
     /// Applies the time limits, and returns the tasks whose handlers have just begun to linger.
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<TaskId> {
         self.tick_prefetch(now);
-        let startable = self.slots.has_room() && self.starting.is_empty();
-        let available = self.ready.first().or(self.waiting.first().filter(|_| startable));
+
+        // The application is stalled if it leaves a task that it could have taken.
+        let mut available = self.ready.first();
+        if self.slots.has_room() && self.starting.is_empty() {
+            available = available.or(self.waiting.first());
+        }
         let entry = available.and_then(|(_, task)| self.entries.get(task));
         self.is_stalled |=
             entry.is_some_and(|entry| now.duration_since(entry.since) >= OFFER_TIMEOUT);
+
         self.expire_offers(now);
         self.slots.tick(now)
     }
@@ -522,6 +544,7 @@ impl TaskTable {
         if oldest.is_some_and(|entry| now.duration_since(entry.since) >= TICK) {
             self.stop_prefetching();
         }
+
         let is_long = |entry: &&Entry| {
             let is_running = matches!(entry.stage, Stage::Running) && !entry.settling;
             is_running && now.duration_since(entry.since) >= HORIZON

@@ -104,6 +104,7 @@ impl Backlog {
         if self.bytes > self.budget {
             self.evict(share);
         }
+
         let mut wanted = Vec::new();
         if self.may_refill {
             let incomplete = self.lanes.find_served(|lane| lane.records.cached.len() < lane.len);
@@ -112,6 +113,7 @@ impl Backlog {
                 self.refill(index, share, &mut wanted);
             }
         }
+
         for task in std::mem::take(&mut self.needed_next) {
             let waiting = self.metadata(task).filter(|metadata| metadata.pair.is_some());
             let lane = waiting.and_then(|metadata| self.lanes.served.get(&metadata.profile.lane));
@@ -121,6 +123,7 @@ impl Backlog {
                 self.read_if_missing(index, task, &mut wanted);
             }
         }
+
         while self.reading.len() < self.window
             && self.bytes_in_flight + self.average_size.min(max_bytes).max(1) <= max_bytes
         {
@@ -182,16 +185,20 @@ impl Backlog {
         if !(is_due || is_surprise) || self.reading.len() >= self.window {
             return;
         }
+
+        // While the cache is less than half full, a lane may read beyond its share.
         let used_elsewhere = self.bytes + self.bytes_in_flight - self.lanes[index].records.bytes;
         let is_spacious = self.bytes < self.budget / 2;
         let spare = if is_spacious { (self.budget / 2).saturating_sub(used_elsewhere) } else { 0 };
         let max_len = if is_due { READ_AHEAD } else { SHORT_READ_AHEAD };
         let upcoming = self.upcoming(index, max_len, spare.max(share / 2));
+
         let mut covered = 0;
         while covered < upcoming.len() && self.reading.len() < self.window {
             self.read_if_missing(index, upcoming[covered], wanted);
             covered += 1;
         }
+
         if is_due {
             // A task that joins the candidates at the front of the lane must be read at once.
             let lane = &mut self.lanes[index];

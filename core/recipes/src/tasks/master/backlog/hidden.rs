@@ -99,6 +99,7 @@ impl HiddenTasks {
             }
             HiddenReply::Stat(None) | HiddenReply::Page(.., Err(_)) => None,
         };
+
         self.request = match listing {
             Some((missed, listing)) => read_page(self.client.clone(), missed, listing).boxed(),
             None => read_stat(&self.client, &self.parent),

@@ -91,15 +91,20 @@ impl Lane {
     /// Applies `change` to a queue, and updates the queue's entries in the indexes.
     fn reindex<T>(&mut self, id: QueueId, change: impl FnOnce(&mut Queue, &mut Heads) -> T) -> T {
         let queue = self.queues.entry(id).or_insert_with(|| Box::new(Queue::new(id, self.count)));
+        // The count is brought up to date first, because the change can open or close the queue.
         queue.count = queue.count_within(self.count);
         queue.counted_through = self.count.total;
-        let bound = |queue: &Queue| queue.unshown.lower_bound().filter(|_| queue.is_open());
-        let age = |queue: &Queue| queue.ages.first_key().filter(|_| queue.is_open());
+
+        let bound =
+            |queue: &Queue| if queue.is_open() { queue.unshown.lower_bound() } else { None };
+        let age = |queue: &Queue| if queue.is_open() { queue.ages.first_key() } else { None };
         let bound_before = bound(queue);
         let age_before = age(queue);
+
         self.len -= queue.ages.len();
         let result = change(queue, &mut self.heads);
         self.len += queue.ages.len();
+
         replace_entry(&mut self.unshown, id, bound_before, bound(queue));
         replace_entry(&mut self.ages, id, age_before, age(queue));
         if queue.ages.is_empty() {
@@ -128,6 +133,7 @@ impl Lane {
                 self.reindex(id, |queue, heads| queue.show(ring.place(bound.pair), heads));
                 continue;
             }
+
             let place = next?;
             let (_, id) = *self.heads.get(place.pair)?.first()?;
             if id == UNLIMITED || self.queue(id).is_open() {
@@ -169,6 +175,7 @@ impl Lane {
             }
             return;
         }
+
         let mut first = std::mem::take(&mut self.first);
         while first.len() < max_len
             && let Some(place) = self.next_pair(first.last().map(|rank| rank.place), ring)
@@ -209,12 +216,15 @@ impl Lane {
         let quota = |queue: &Queue| (queue.room as usize).max(lookahead).min(queue.ages.len());
         let open = self.ages.keys().take(max_len);
         let max_len = max_len.min(open.map(|(_, id)| quota(self.queue(id))).sum());
+
         let mut places = Vec::new();
         while places.len() < max_len
             && let Some(place) = self.next_pair(places.last().copied(), ring)
         {
             places.push(place);
         }
+
+        // The pairs of one priority take turns until they are empty or their limits are full.
         let mut upcoming = Vec::with_capacity(max_len);
         let mut quotas = FxHashMap::default();
         for places in places.chunk_by(|one, next| one.priority == next.priority) {

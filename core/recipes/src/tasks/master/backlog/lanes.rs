@@ -220,6 +220,7 @@ impl Lanes {
         let held_before = std::mem::replace(&mut self.held, held.clone());
         let added: Vec<_> = abilities.difference(&before).collect();
         let removed: Vec<_> = before.difference(abilities).collect();
+
         let leaves = |id: &LaneId, _: &mut LaneIndex| {
             held.contains(id.needs.function())
                 || (is_runnable(id, removed.iter().copied()) && !is_runnable(id, abilities))
@@ -230,12 +231,15 @@ impl Lanes {
             self[index].groups.clear();
             self.unserved.insert(id, index);
         }
+
         let enters = |id: &LaneId, _: &mut LaneIndex| match id.needs.function() {
             name if held.contains(name) => false,
             name if held_before.contains(name) => is_runnable(id, abilities),
             _ => is_runnable(id, added.iter().copied()),
         };
         self.served.extend(self.unserved.extract_if(.., enters));
+
+        // A group is a position in `abilities`, so any change can renumber all groups.
         self.by_group = vec![BTreeSet::new(); abilities.len()];
         self.isolated = BTreeSet::new();
         for index in self.find_served(|_| true) {

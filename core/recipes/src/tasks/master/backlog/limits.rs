@@ -94,6 +94,7 @@ impl Backlog {
         }
         let mut keys = std::mem::take(&mut self.limit_keys.changed);
         keys.extend(changed);
+
         let mut has_released = false;
         for key in keys {
             let queues = self.limit_keys.queues.get(&key).into_iter().flatten().cloned();
@@ -102,6 +103,8 @@ impl Backlog {
             for queue in &full {
                 self.set_room(queue, 0);
             }
+
+            // A queue with room stays closed if its tasks would starve an earlier one of its key.
             for queue in &others {
                 let is_held = full.iter().any(|full| self.holds_back(full, queue, now.into()))
                     || others.iter().any(|first| {
@@ -138,6 +141,7 @@ impl Backlog {
         if self.lanes[full.lane].id.needs != self.lanes[other.lane].id.needs {
             return false;
         }
+
         let ranks = [full, other].map(|queue| self.first_of(queue));
         let Some(age) = self.queue(full).ages.first_key() else { return false };
         let count = self.queue(full).count;
@@ -145,6 +149,7 @@ impl Backlog {
         if is_passed && age.allows_promotion(now) {
             return true;
         }
+
         // Time and the turns of other keys' tasks can change the answer without changing this key.
         let pairs = ranks.map(|rank| rank.map(|rank| rank.place.pair));
         let has_many_pairs = [full, other].iter().any(|queue| self.queue(queue).unshown.len() > 1);

@@ -78,7 +78,8 @@ impl Backlog {
 
     /// Leaves a listed task to an ordinary read.
     pub(crate) fn read_singly(&mut self, task: &TaskId) {
-        if let Some((task, listed)) = CompactId::of(task).zip(self.listed.as_mut())
+        if let Some(task) = CompactId::of(task)
+            && let Some(listed) = &mut self.listed
             && listed.tasks.remove(task).is_some()
         {
             self.unread.add(task);

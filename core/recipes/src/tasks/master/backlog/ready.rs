@@ -84,6 +84,7 @@ pub(crate) fn decode_ready(
     if head.history.submitted_ms == 0 {
         head.history.submitted_ms = stat.ctime;
     }
+
     let now = now(client);
     let span = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let due_time = DueTime::of(&head, stat);
@@ -93,6 +94,7 @@ pub(crate) fn decode_ready(
     // Measure the wait from the task's submission. This way, the waiting time is not reset when a
     // worker returns the task to the queue.
     let waited = span(now.saturating_sub(head.history.submitted_ms.max(due_ms)));
+
     let task = task.clone();
     let head = Box::new(head);
     let version = stat.version;

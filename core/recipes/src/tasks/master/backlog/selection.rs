@@ -155,59 +155,80 @@ impl Selection {
         may_start: impl Fn(&LaneId) -> bool,
         now: Instant,
     ) {
-        let Backlog { lanes, ring, slots, .. } = backlog;
-        let now = Moment::from(now);
+        self.drop_closed_lanes(&mut backlog.lanes, may_start);
+        self.rank_first_tasks(backlog);
+        self.rank_old_tasks(backlog, now.into());
+    }
+
+    /// Removes the lanes from the pass that are empty, or that a limit holds back.
+    fn drop_closed_lanes(&mut self, lanes: &mut Lanes, may_start: impl Fn(&LaneId) -> bool) {
+        self.lanes.retain(|&index| {
+            let Some(lane) = lanes.get_mut(index).filter(|lane| lane.is_open()) else {
+                return false;
+            };
+            if may_start(&lane.id) {
+                return true;
+            }
+
+            // The lane has lost the last place of its function's limit to another group.
+            if self.last_group.is_some_and(|group| !lane.runs_on(group)) {
+                lane.count_assignment(false);
+            }
+            false
+        });
+    }
+
+    /// Fills the heaps with the first tasks of the lanes.
+    fn rank_first_tasks(&mut self, Backlog { lanes, ring, .. }: &mut Backlog) {
         let [by_id, by_turn] = &mut self.heaps;
         by_id.clear();
         by_turn.clear();
         self.keyed.clear();
-        self.overdue.clear();
-        self.overdue_visited = 0;
-        self.nearly_overdue.clear();
-        self.lanes.retain(|&index| {
-            let Some(lane) = lanes.get_mut(index) else { return false };
-            let Some(age) = lane.age() else { return false };
-            if !may_start(&lane.id) {
-                // The lane has lost the last place of its function's limit to another group.
-                if self.last_group.is_some_and(|group| !lane.runs_on(group)) {
-                    lane.count_assignment(false);
-                }
-                return false;
-            }
-            let is_fair = lane.id.is_fair;
-            for &Rank { place, task } in lane.first(ring) {
-                let entry = RankedTask {
-                    priority: place.priority,
-                    turn: 0,
-                    task,
-                    pair: place.pair,
-                    lane: index,
-                };
+
+        for &lane in &self.lanes {
+            let is_fair = lanes[lane].id.is_fair;
+            for &Rank { place, task } in lanes[lane].first(ring) {
+                let entry =
+                    RankedTask { priority: place.priority, turn: 0, task, pair: place.pair, lane };
                 if is_fair {
                     self.keyed.push(entry);
                 } else {
                     by_id.push(Reverse(entry));
                 }
             }
-            if age.allows_promotion(now) {
-                let count = lane.count.total;
-                for waiter in lane.longest_waiting(slots) {
-                    let task = OldTask { age: waiter.age, lane: index };
-                    if count < waiter.overdue_at || !waiter.age.allows_promotion(now) {
-                        self.nearly_overdue.push(task);
-                        break;
-                    }
-                    self.overdue.push(task);
-                }
-            }
-            true
-        });
-        self.overdue.sort_unstable();
+        }
+
+        // A task without a key is in both heaps, because a group only follows the ring if it can
+        // run a task with a key.
         if !self.keyed.is_empty() {
             for entry in by_id.iter().map(|Reverse(entry)| entry).chain(&self.keyed) {
                 by_turn.push(Reverse(RankedTask { turn: ring.place(entry.pair).turn, ..*entry }));
             }
         }
+    }
+
+    /// Lists the overdue tasks of each lane, and the first one that is not overdue yet.
+    fn rank_old_tasks(&mut self, Backlog { lanes, slots, .. }: &mut Backlog, now: Moment) {
+        self.overdue.clear();
+        self.overdue_visited = 0;
+        self.nearly_overdue.clear();
+
+        for &index in &self.lanes {
+            let lane = &mut lanes[index];
+            if !lane.age().is_some_and(|age| age.allows_promotion(now)) {
+                continue;
+            }
+            let count = lane.count.total;
+            for waiter in lane.longest_waiting(slots) {
+                let task = OldTask { age: waiter.age, lane: index };
+                if count < waiter.overdue_at || !waiter.age.allows_promotion(now) {
+                    self.nearly_overdue.push(task);
+                    break;
+                }
+                self.overdue.push(task);
+            }
+        }
+        self.overdue.sort_unstable();
     }
 
     /// Returns the next task that a group chooses.

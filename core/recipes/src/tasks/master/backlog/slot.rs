@@ -105,7 +105,8 @@ impl Metadata {
             (Some(seen), Some(due)) => (seen, due.wait),
             _ => (now.into(), ready.due_in),
         };
-        let due = (!wait.is_zero()).then(|| from.plus(wait));
+        let due = if wait.is_zero() { None } else { Some(from.plus(wait)) };
+
         let limit = Duration::from_millis(ready.head.options.timeouts.schedule_to_start_ms);
         // Limit the age before subtracting it from `now`. Otherwise, the result could precede the
         // start of the monotonic clock. The limit is the longest duration that affects scheduling.
@@ -113,17 +114,22 @@ impl Metadata {
             Moment::from(now.checked_sub(age.min(limit.max(MIN_WAIT_FOR_PROMOTION))).unwrap_or(now))
         };
         let queued = due.or(seen).unwrap_or_else(|| ago(ready.age));
+
         // Every listing delays a declined task again, which must restart neither its waiting time
         // nor its start deadline.
         let has_waited = seen.is_none() && !ready.waited.is_zero();
         let due_since = if has_waited { ago(ready.age) } else { queued };
         let remaining =
             limit.saturating_sub(Duration::from_millis(ready.head.scheduling.outbox_wait_ms));
+
         Metadata {
             profile,
             queued,
             // A task that a worker has given back keeps its claim to a promotion.
-            since: due.filter(|_| ready.waited.is_zero()).unwrap_or_else(|| ago(ready.waited)),
+            since: match due {
+                Some(due) if ready.waited.is_zero() => due,
+                _ => ago(ready.waited),
+            },
             expires: if limit.is_zero() { Moment::NEVER } else { due_since.plus(remaining) },
             generation,
             version: ready.version,

@@ -40,6 +40,7 @@ impl UnknownFunctions {
             self.next_check = None;
             return Vec::new();
         }
+
         let is_missing = |name: &&str| {
             let ability = function_ability(name);
             !name.is_empty() && !abilities.iter().any(|list| list.contains(&ability))
@@ -47,6 +48,7 @@ impl UnknownFunctions {
         let names = lanes.keys().map(|lane| lane.needs.function()).filter(is_missing);
         let before = std::mem::replace(&mut self.missing, names.map(str::to_owned).collect());
         self.next_check = Some(now + CHECK_INTERVAL);
+
         let is_new = |name: &&String| {
             self.reported.len() < MAX_REPORTED && self.reported.insert((*name).clone())
         };

@@ -160,8 +160,11 @@ impl Scheduler {
                     self.rank(&mut selection);
                 }
                 Match::Uncached => {
-                    let key = self.backlog.limit_key(&candidate);
-                    fetching.extend(key.filter(|_| !candidate.is_promotion()).map(str::to_owned));
+                    if !candidate.is_promotion()
+                        && let Some(key) = self.backlog.limit_key(&candidate)
+                    {
+                        fetching.insert(key.to_owned());
+                    }
                     selection.await_record(&mut self.backlog, &candidate);
                 }
                 Match::Waiting => selection.skip_lane(&candidate),
@@ -187,6 +190,7 @@ impl Scheduler {
         let Some((ready, waited)) = self.backlog.record(candidate, self.now) else {
             return Match::Uncached;
         };
+
         let heads = self.workers.states.values().filter_map(|state| state.head.as_ref());
         let follows = ready.head.scheduling.follows;
         if follows.is_some_and(|task| self.owners.current(&task.expand()).is_some())
@@ -194,12 +198,14 @@ impl Scheduler {
         {
             return Match::Overlapping(ready.task.clone());
         }
+
         let groups = self.backlog.capable_groups(candidate);
         let Eligible { free, may_change } =
             self.workers.eligible(candidate, groups, ready, waited, self.now);
         if free.is_empty() {
             return if may_change { Match::Deferred } else { Match::Waiting };
         }
+
         if let Some(strategy) = strategy {
             return choose(ready, &free, strategy).map_or(Match::Declined, Match::Worker);
         }

@@ -46,9 +46,11 @@ impl HostHandle {
             self.free_slot(held);
             return Err(self.not_held_error(held.task()));
         };
+
         // The box keeps this rare search out of the future that finishes every task.
         let search = || find_untried_worker(&client, &task);
         let search = Box::pin(retry_on_disconnect(&client, search)).await;
+
         // A fallback contains the results of the task's inputs, so it may be too large to store.
         let room = max_payload(&client).saturating_sub(task.head.options.links.stored_len());
         let fallback = fallback.filter(|payload| !task.has_placeholders() || payload.len() <= room);
@@ -65,6 +67,7 @@ impl HostHandle {
                     .map(|()| false);
             }
         };
+
         let misfit = Misfit { declined_by, payload, is_delayed };
         self.settle(held, Settlement::Unfit(Box::new(misfit))).await.map(|()| true)
     }
@@ -82,12 +85,14 @@ async fn find_untried_worker(
     synced.await?;
     let mut workers = none_if_missing(listed.await)?.unwrap_or_default().0;
     workers.sort_unstable();
+
     let mut declined_by = task.head.history.declined_by.clone();
     declined_by.retain(|worker, _| workers.binary_search(worker).is_ok());
     declined_by.insert(task.worker.clone(), task.czxid);
     if serde_json::to_vec(&declined_by).is_ok_and(|json| json.len() > MAX_LIST_BYTES) {
         return Ok(None);
     }
+
     let needs = &task.head.options.needs;
     // The workers that have not declined come first, so the first batch usually ends the search.
     workers.sort_by_key(|worker| declined_by.contains_key(worker));

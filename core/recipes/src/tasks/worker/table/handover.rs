@@ -51,8 +51,12 @@ impl TaskTable {
     /// Returns the next task that may run, and gives free slots to the waiting tasks.
     pub(crate) fn next_handover(&mut self) -> Option<Handover> {
         self.on_asked();
-        while self.ready.is_empty() && !self.is_stalled {
-            let key = self.waiting.first().filter(|_| self.slots.has_room())?.clone();
+        if self.is_stalled {
+            return None;
+        }
+
+        while self.ready.is_empty() {
+            let key = self.next_for_free_slot()?;
             // A host that kept receiving tasks would never get to answer the probe.
             if self.unconfirmed.is_empty() && self.may_run_first(&key.1) {
                 self.start(&key.1, None);
@@ -67,7 +71,7 @@ impl TaskTable {
         }
 
         // The slot has a deadline until `admit`, so that a host that blocks loses the task.
-        let key = self.ready.first().filter(|_| !self.is_stalled)?.clone();
+        let key = self.ready.first()?.clone();
         let is_first = self.handed.is_empty();
         let entry = self.advance(&key.1, Stage::Handed)?;
         let task = entry.assignment();

@@ -46,7 +46,9 @@ impl TaskTable {
     /// Interrupts a task whose assignment has a mark. Returns its fencing token if it was running,
     /// in which case the application must be notified.
     pub(crate) fn cancel(&mut self, task: &TaskId) -> Option<i64> {
-        self.entries.get(task).filter(|entry| entry.is_open(None))?;
+        if !self.entries.get(task)?.is_open(None) {
+            return None;
+        }
 
         // `interrupt_task` bypasses `advance`, so a task that is not running must first leave the
         // set of its stage.

@@ -46,7 +46,7 @@ impl TaskTable {
         if self.ready.is_empty() && self.starting.is_empty() {
             let started = self.entries.values().filter(|entry| entry.is_started());
             for _ in 0..started.take(self.waiting.len()).count().max(1) {
-                let key = self.waiting.first().filter(|_| self.slots.has_room())?.clone();
+                let key = self.next_for_free_slot()?;
                 self.start(&key.1, None);
                 self.slots.start(key);
                 if !self.ready.is_empty() {
