@@ -142,22 +142,16 @@ impl Backlog {
             return false;
         }
 
-        let ranks = [full, other].map(|queue| self.first_of(queue));
         let Some(age) = self.queue(full).ages.first_key() else { return false };
         let count = self.queue(full).count;
-        let is_passed = self.metadata(age.task).is_some_and(|task| count.missing_for(task) == 0);
-        if is_passed && age.allows_promotion(now) {
-            return true;
-        }
-
-        // Time and the turns of other keys' tasks can change the answer without changing this key.
-        let pairs = ranks.map(|rank| rank.map(|rank| rank.place.pair));
-        let has_many_pairs = [full, other].iter().any(|queue| self.queue(queue).unshown.len() > 1);
-        let is_fair = [full, other].iter().any(|queue| self.lanes[queue.lane].id.is_fair);
-        if is_passed || (is_fair && (has_many_pairs || pairs[0] != pairs[1])) {
+        if self.metadata(age.task).is_some_and(|task| count.missing_for(task) == 0) {
+            if age.allows_promotion(now) {
+                return true;
+            }
+            // Time alone will change the answer.
             self.limit_keys.changed.insert(full.limit.key.clone());
         }
-        ranks[0] < ranks[1]
+        self.comes_before(full, other)
     }
 
     /// Returns `true` if `first` has a retry that needs a worker or a process to itself, and that
@@ -169,7 +163,22 @@ impl Backlog {
         if !runs_alone || lane.needs != self.lanes[other.lane].id.needs {
             return false;
         }
-        self.first_of(first) < self.first_of(other)
+        self.comes_before(first, other)
+    }
+
+    /// Returns `true` if the first task of `one` ranks before that of an `other` queue of its key.
+    fn comes_before(&mut self, one: &LimitedQueue, other: &LimitedQueue) -> bool {
+        let queues = [one, other];
+        let ranks = queues.map(|queue| self.first_of(queue));
+
+        // The turns of other keys' tasks can change the answer without changing this key.
+        let pairs = ranks.map(|rank| rank.map(|rank| rank.place.pair));
+        let has_many_pairs = queues.iter().any(|queue| self.queue(queue).unshown.len() > 1);
+        let is_fair = queues.iter().any(|queue| self.lanes[queue.lane].id.is_fair);
+        if is_fair && (has_many_pairs || pairs[0] != pairs[1]) {
+            self.limit_keys.changed.insert(one.limit.key.clone());
+        }
+        ranks[0] < ranks[1]
     }
 
     fn first_of(&mut self, queue: &LimitedQueue) -> Option<Rank> {
