@@ -19,12 +19,17 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
 const USAGE = "usage: node publish.mjs --registry URL [--tag TAG] [--dry-run] TARBALL...";
 
 /** The launcher's path. Yarn passes a command to Node unless its extension is that of a binary. */
 const LAUNCHER = "native/pinfold.bin";
+
+/** How long to wait for the platform packages. npm serves an upload only after scanning it. */
+const WAIT_MINUTES = 120;
+const POLL_INTERVAL_MS = 5000;
 
 function writeManifest(dir, manifest) {
   writeFileSync(join(dir, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
@@ -98,6 +103,19 @@ function mainPackage({ dir, manifest }, platformPackages) {
 }
 
 /**
+ * Asks the registry for the checksum of `id`, which has the form `NAME@VERSION`.
+ *
+ * @param {string} id
+ * @param {string[]} npmOptions
+ * @returns {{ checksum: string, isDenied: boolean }} The checksum is empty after any failure.
+ */
+function lookUp(id, npmOptions) {
+  const query = ["view", id, "dist.shasum", "--json=false", ...npmOptions];
+  const { status, stdout, stderr } = spawnSync("npm", query, { encoding: "utf8" });
+  return { checksum: status === 0 ? stdout.trim() : "", isDenied: /code E40[13]/.test(stderr) };
+}
+
+/**
  * Returns `true` if the registry already has this package. Throws if the version exists with other
  * contents, because the main package must not depend on another build's or a stranger's binaries.
  *
@@ -107,10 +125,8 @@ function mainPackage({ dir, manifest }, platformPackages) {
  */
 function isPublished({ name, version, dir }, npmOptions) {
   const id = `${name}@${version}`;
-  const query = ["view", id, "dist.shasum", "--json=false", ...npmOptions];
-  const view = spawnSync("npm", query, { encoding: "utf8" });
   // Any failure other than an absent package recurs in `npm publish`, which reports it.
-  const published = view.status === 0 && view.stdout.trim();
+  const published = lookUp(id, npmOptions).checksum;
   if (!published) return false;
   const packed = execFileSync("npm", ["pack", dir, "--dry-run", "--json"], { encoding: "utf8" });
   if (Object.values(JSON.parse(packed))[0].shasum !== published) {
@@ -122,19 +138,65 @@ function isPublished({ name, version, dir }, npmOptions) {
   return true;
 }
 
-function publish(tarballs, npmOptions, scratch) {
+/**
+ * Publishes a package, unless the registry already has it.
+ *
+ * @param {{ name: string, version: string, dir: string }} pack
+ * @param {string[]} npmOptions
+ */
+function upload(pack, npmOptions) {
+  if (isPublished(pack, npmOptions)) {
+    console.log(`${pack.name}@${pack.version} is already published`);
+  } else {
+    const options = ["--access=public", "--loglevel=warn", ...npmOptions];
+    execFileSync("npm", ["publish", pack.dir, ...options], { stdio: "inherit" });
+  }
+}
+
+/**
+ * Waits until the registry serves `id`, and throws at `deadline`, a value of `performance.now()`.
+ *
+ * @param {string} id
+ * @param {string[]} npmOptions
+ * @param {number} deadline
+ * @returns {Promise<void>}
+ */
+async function waitUntilServed(id, npmOptions, deadline) {
+  for (let polls = 0; ; polls++) {
+    const { checksum, isDenied } = lookUp(id, npmOptions);
+    if (checksum) return;
+    if (isDenied) {
+      console.error(`pinfold: not waiting for ${id}, because this account may not read it`);
+      return;
+    }
+    if (performance.now() >= deadline) {
+      throw new Error(
+        `the registry does not serve ${id} after ${WAIT_MINUTES} minutes, so the main package ` +
+          "was not published; run this command again once it does",
+      );
+    }
+    if (polls === 0) console.error(`pinfold: waiting for the registry to serve ${id}`);
+    await sleep(POLL_INTERVAL_MS);
+  }
+}
+
+async function publish(tarballs, npmOptions, scratch) {
   const sources = tarballs.map((tarball) => unpack(tarball, scratch));
   checkConsistency(sources);
   const platformPackages = sources.map(platformPackage);
-  // The main package goes last. If the registry refuses a name, nothing depends on that name.
-  for (const pack of [...platformPackages, mainPackage(sources[0], platformPackages)]) {
-    if (isPublished(pack, npmOptions)) {
-      console.log(`${pack.name}@${pack.version} is already published`);
-    } else {
-      const options = ["--access=public", "--loglevel=warn", ...npmOptions];
-      execFileSync("npm", ["publish", pack.dir, ...options], { stdio: "inherit" });
+  const main = mainPackage(sources[0], platformPackages);
+  for (const pack of platformPackages) upload(pack, npmOptions);
+
+  // An installation omits an optional dependency that is not served yet, and so does its lock file.
+  if (!npmOptions.includes("--dry-run=true")) {
+    const deadline = performance.now() + WAIT_MINUTES * 60_000;
+    for (const { name, version } of platformPackages) {
+      await waitUntilServed(`${name}@${version}`, npmOptions, deadline);
     }
   }
+
+  // The main package goes last. If the registry refuses a name, nothing depends on that name.
+  upload(main, npmOptions);
 }
 
 const scratch = mkdtempSync(join(tmpdir(), "pinfold-publish-"));
@@ -150,7 +212,7 @@ try {
   if (!values.registry || tarballs.length === 0) throw new Error(USAGE);
   const npmOptions = Object.entries(values).map(([name, value]) => `--${name}=${value}`);
   // A registry that .npmrc sets for the scope would override --registry.
-  publish(tarballs, [...npmOptions, `--@pinfold:registry=${values.registry}`], scratch);
+  await publish(tarballs, [...npmOptions, `--@pinfold:registry=${values.registry}`], scratch);
 } catch (error) {
   console.error(`pinfold: ${error.message}`);
   process.exitCode = 1;

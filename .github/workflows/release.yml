@@ -226,7 +226,8 @@ jobs:
     if: vars.PUBLISH_NPM == 'true'
     needs: draft
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    # publish.mjs waits up to two hours for npm to scan the platform packages.
+    timeout-minutes: 150
     environment: release
     permissions:
       contents: read

@@ -107,6 +107,35 @@ test("publishing continues after an interruption, but only with the same content
   await assert.rejects(publish(...options, rebuilt), { code: 1, stderr: /with other contents/ });
 });
 
+test("the main package waits until the registry serves the binaries", async (t) => {
+  const [platform] = foreign;
+  const options = ["--registry", registry, "--tag", "old"];
+  const args = (version) => [...options, standIn(platform, { version })];
+  const hasMain = async (version) =>
+    version in (await (await fetch(`${registry}pinfold`)).json()).versions;
+
+  // After an upload, the registry answers this many reads as if the package were absent.
+  let hiddenReads = 0;
+  let readsPerScan = 1;
+  const scan = (request) => {
+    if (!request.url.endsWith(platform)) return;
+    if (request.method === "PUT") hiddenReads = readsPerScan;
+    else if (hiddenReads-- > 0) request.url = "/absent";
+  };
+  server.prependListener("request", scan);
+  t.after(() => server.off("request", scan));
+
+  await publish("--dry-run", ...args("0.0.2"));
+  await publish(...args("0.0.2"));
+  assert.ok(hiddenReads < 0 && (await hasMain("0.0.2")));
+
+  readsPerScan = Infinity;
+  const fastClock = "--import=data:text/javascript,let t = 0; performance.now = () => (t += 1e7)";
+  const late = project().run("node", fastClock, join(packageDir, "publish.mjs"), ...args("0.0.3"));
+  await assert.rejects(late, { code: 1, stderr: /does not serve/ });
+  assert.equal(await hasMain("0.0.3"), false);
+});
+
 test("the release workflow leaves no relative link in a package's README", async () => {
   const { dir, run } = project();
   const readmes = ["node/README.md", "python/README.md"];
