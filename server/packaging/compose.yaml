@@ -51,7 +51,7 @@ services:
     stop_grace_period: 20s
 
   prometheus:
-    image: prom/prometheus:v2.42.0
+    image: docker.io/prom/prometheus:v2.42.0
     restart: unless-stopped
     ports: ["127.0.0.1:9090:9090"]
     volumes:
