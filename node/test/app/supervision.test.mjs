@@ -60,7 +60,9 @@ let roots = 0;
 function work(t, options, address = hosts, cwd = dir) {
   const root = `/supervision-${process.pid}-${++roots}`;
   const env = { ...process.env, PINFOLD_HOSTS: address, ROOT: root };
-  const child = spawn(program, ["work", "tasks.mjs", ...options], { cwd, env });
+  // All tests start their workers at once, which can take long on a busy machine.
+  const args = ["work", "tasks.mjs", "--import-timeout=5m", ...options];
+  const child = spawn(program, args, { cwd, env });
   const [app, closed] = [new App(root, { hosts: address }), once(child, "close")];
   const changes = new EventEmitter();
   let output = "";
@@ -70,6 +72,13 @@ function work(t, options, address = hosts, cwd = dir) {
       changes.emit("change");
     });
   }
+  let hasExited = false;
+  child.on("close", () => {
+    hasExited = true;
+    changes.emit("change");
+    // This fails the test, which could otherwise wait forever for a job's result.
+    assert.ok(child.killed, `the worker has exited by itself:\n${output}`);
+  });
   t.after(() => {
     child.kill("SIGKILL");
     return Promise.all([closed, app.close()]);
@@ -79,7 +88,10 @@ function work(t, options, address = hosts, cwd = dir) {
     output: () => output,
     stop: () => child.kill() && closed,
     async logged(pattern) {
-      while (!new RegExp(pattern).test(output)) await once(changes, "change");
+      while (!new RegExp(pattern).test(output)) {
+        assert.ok(!hasExited, `the worker has exited without logging ${pattern}:\n${output}`);
+        await once(changes, "change");
+      }
     },
   };
 }

@@ -74,7 +74,8 @@ def test_eager_job_retries_at_once_and_keeps_its_failure(
     @app.task(initial_backoff=3600)
     def charge(error: str, succeeds_in: int) -> int:
         if pinfold.current_task().attempt < succeeds_in:
-            raise errors[error]
+            # Otherwise, the traceback would grow with each attempt.
+            raise errors[error].with_traceback(None)
         return pinfold.current_task().attempt
 
     with eager(app):
