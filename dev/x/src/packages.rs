@@ -22,7 +22,7 @@ mod python;
 mod rust;
 mod size;
 mod sources;
-mod toolchain;
+pub(crate) mod toolchain;
 mod trial;
 mod wheel;
 

@@ -41,8 +41,14 @@ pub(crate) const LINK_TIME_OPTIMISATION: [(&str, &str); 1] =
     [("CARGO_PROFILE_RELEASE_LTO", "thin")];
 
 /// The packages that every build for a benchmark selects, so that they share their dependencies.
-const BENCHMARK_PACKAGES: [&str; 4] =
-    ["pinfold", "pinfold-bench", "pinfold-python", "pinfold-node"];
+const BENCHMARK_PACKAGES: [&str; 3] = ["pinfold", "pinfold-bench", "pinfold-node"];
+
+/// The package of the Python module. It disables mimalloc's huge pages for everything that the same
+/// cargo command builds, so an optimised program needs a separate command.
+pub(crate) const PYTHON_MODULE: &str = "pinfold-python";
+
+/// The packages that give the Python module the same dependencies as the [`BENCHMARK_PACKAGES`].
+const PYTHON_BENCHMARK_PACKAGES: [&str; 2] = [PYTHON_MODULE, "pinfold-bench"];
 
 /// Returns a cargo command that runs in the repository's root directory.
 pub fn cargo(arguments: &[&str]) -> Command {
@@ -157,7 +163,8 @@ pub fn release_packages(packages: &[&str]) -> Result<PathBuf> {
 /// the output directory.
 pub fn release_for_benchmarks(extra: &[&str]) -> Result<PathBuf> {
     let unset = LINK_TIME_OPTIMISATION.into_iter().filter(|it| std::env::var_os(it.0).is_none());
-    build_release(release(&[&BENCHMARK_PACKAGES[..], extra].concat()).envs(unset))
+    step::run(release(&[&BENCHMARK_PACKAGES[..], extra].concat()).envs(unset.clone()))?;
+    build_release(release(&PYTHON_BENCHMARK_PACKAGES).arg("--lib").envs(unset))
 }
 
 /// Builds `pinfold-crowd`, which runs a server with many clients, with the optimisations of the
@@ -198,8 +205,8 @@ fn files_below(root: &Path) -> Result<Vec<PathBuf>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{FEATURES, HARNESSES, cargo, files_below, packages, root};
-    use crate::step;
+    use super::*;
+    use crate::packages::toolchain::crates_without_python;
     use std::collections::BTreeSet;
 
     /// Returns each crate that a selection compiles, with its features.
@@ -243,17 +250,41 @@ mod tests {
         assert_eq!(files_below(&root).unwrap(), [".gitignore", "a"].map(std::path::Path::new));
     }
 
-    /// pip builds them separately, so a difference would compile the server twice.
+    /// Returns the packages of the cargo commands for the program and for the Python module: in
+    /// pip's build, in that of the packages, and in that of the benchmarks.
+    fn optimised_builds() -> [(Vec<&'static str>, Vec<&'static str>); 3] {
+        [
+            (vec!["pinfold", "pinfold-glue"], vec![PYTHON_MODULE]),
+            (crates_without_python(), vec![PYTHON_MODULE]),
+            (BENCHMARK_PACKAGES.to_vec(), PYTHON_BENCHMARK_PACKAGES.to_vec()),
+        ]
+    }
+
+    /// Returns the crate `name` and its dependencies, with their features in a build of `packages`.
+    fn features_below(name: &str, packages: &[&str]) -> BTreeSet<String> {
+        let mut tree = cargo(&["tree", "--locked", "--prefix=none", "--format={p} [{f}]"]);
+        tree.args(["--edges=normal,build", "--no-dedupe", "-p", name]);
+        let text = step::output(tree.args(packages.iter().flat_map(|it| ["-p", it]))).unwrap();
+        let subtree = text.split("\n\n").find(|tree| tree.starts_with(&format!("{name} ")));
+        subtree.unwrap().lines().map(str::to_owned).collect()
+    }
+
+    /// They are built separately, so a difference would compile the server twice.
     #[test]
     fn the_program_and_the_python_module_enable_the_same_features() {
-        let select = |packages: &[&str]| features(&[packages, &["--edges=normal,build"]].concat());
-        let program = select(&["-p", "pinfold", "-p", "pinfold-glue"]);
-        let module = select(&["-p", "pinfold-python"]);
-        let name = |line: &str| line.split(" [").next().unwrap().to_owned();
-        let shared: BTreeSet<_> =
-            select(&["-p", "pinfold-glue"]).iter().map(|it| name(it)).collect();
-        let different: Vec<_> =
-            module.difference(&program).filter(|it| shared.contains(&name(it))).collect();
-        assert!(different.is_empty(), "the program has other features of {different:#?}");
+        let shared = |packages: &[&str]| features_below("pinfold-glue", packages);
+        for (program, module) in optimised_builds() {
+            let different = &shared(&program) ^ &shared(&module);
+            assert!(different.is_empty(), "{program:?} and {module:?} differ in {different:#?}");
+        }
+    }
+
+    #[test]
+    fn only_the_python_module_disables_huge_pages() {
+        let disables = |line: &String| line.contains("no_thp");
+        for (program, module) in optimised_builds() {
+            assert!(!features_below("pinfold", &program).iter().any(disables), "{program:?}");
+            assert!(features_below(PYTHON_MODULE, &module).iter().any(disables), "{module:?}");
+        }
     }
 }

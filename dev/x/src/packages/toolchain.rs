@@ -1,13 +1,14 @@
 //! Builds the native code for the packages.
 //!
-//! One cargo command builds the program and all libraries of a target. Separate commands would
-//! enable different features, and each would compile the dependencies again.
+//! One cargo command builds the program and the libraries of a target, so that they share their
+//! dependencies. Only the [`PYTHON_MODULE`] needs a second command.
 
 mod apple;
 mod standard_library;
 
 use super::{Job, audit, sources};
 use crate::build::target::{OperatingSystem, Target};
+use crate::build::workspace::PYTHON_MODULE;
 use crate::build::{cache, capi, workspace};
 use crate::step;
 use anyhow::Result;
@@ -68,7 +69,12 @@ pub(super) const CROSS_TOOLS: &[&str] = &["cargo-zigbuild==0.24.0", "ziglang==0.
 const WHEEL_TOOLS: &[&str] = &["maturin==1.16.0", "wheel==0.48.0"];
 
 /// The crates whose outputs are the [`Artifact`]s.
-pub(crate) const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", "pinfold-python"];
+pub(crate) const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", PYTHON_MODULE];
+
+/// Returns the [`CRATES`] that are built together with the program.
+pub(crate) fn crates_without_python() -> Vec<&'static str> {
+    CRATES.iter().copied().filter(|name| *name != PYTHON_MODULE).collect()
+}
 
 /// Returns a command that runs a program from the environment with the [`WHEEL_TOOLS`].
 pub(super) fn tool(name: &str) -> Result<Command> {
@@ -101,16 +107,16 @@ pub(super) fn c_compiler(target: Target) -> Result<Command> {
 }
 
 impl Job {
-    /// Builds the native code on first use, and returns cargo's output directory.
+    /// Builds all but the Python module on first use, and returns cargo's output directory.
     pub(super) fn native_dir(&self) -> Result<PathBuf> {
-        step::once(&self.native_dir, || self.compile(PythonAbi::Stable))
+        step::once(&self.native_dir, || self.compile(&crates_without_python(), PythonAbi::Stable))
     }
 
     /// Runs cargo and returns its output directory. A change of `python` recompiles only PyO3 and
     /// the Python module, which replaces the previous module.
-    fn compile(&self, python: PythonAbi) -> Result<PathBuf> {
+    fn compile(&self, crates: &[&str], python: PythonAbi) -> Result<PathBuf> {
         if self.build == Build::Development {
-            for name in CRATES.iter().filter(|name| **name != "pinfold") {
+            for name in crates.iter().filter(|name| **name != "pinfold") {
                 workspace::library(name)?;
             }
             return workspace::debug_dir();
@@ -124,7 +130,7 @@ impl Job {
             OperatingSystem::LinuxGnu => cargo.arg(format!("{target}.{}.{}", GLIBC.0, GLIBC.1)),
             _ => cargo.arg(target.triple()),
         };
-        cargo.args(CRATES.iter().flat_map(|name| ["-p", name]));
+        cargo.args(crates.iter().flat_map(|name| ["-p", name]));
         if target.os == OperatingSystem::MacOs && !is_apple {
             let name = target.triple().to_uppercase().replace('-', "_");
             cargo.env(format!("CARGO_TARGET_{name}_LINKER"), apple::linker(target)?);
@@ -166,7 +172,7 @@ impl Job {
             Artifact::NodeModule => self.native_dir()?.join(format!("libpinfold_node.{extension}")),
             Artifact::PythonModule(abi) => {
                 self.native_dir()?;
-                self.compile(abi)?.join(format!("lib_native.{extension}"))
+                self.compile(&[PYTHON_MODULE], abi)?.join(format!("lib_native.{extension}"))
             }
         };
         fs::create_dir_all(to.parent().unwrap_or(to))?;
