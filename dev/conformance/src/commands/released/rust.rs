@@ -44,13 +44,16 @@ pub(super) fn extern_arguments(crates: &[&str]) -> Result<Vec<String>> {
     let mut build = workspace::development("build", &["pinfold", "pinfold-testkit"]);
     step::run(build.arg("--lib"))?;
     let messages = step::output(build.arg("--message-format=json"))?;
-    let mut libraries = Vec::new();
+    let (mut libraries, mut search_paths) = (Vec::new(), BTreeSet::new());
     for message in Message::parse_stream(messages.as_bytes()) {
         let Message::CompilerArtifact(artifact) = message? else { continue };
+        // The layout of the target directory depends on the version of cargo.
+        let directories = artifact.filenames.iter().filter_map(|file| file.parent());
+        search_paths.extend(directories.map(|directory| format!("-Ldependency={directory}")));
         let rlib = artifact.filenames.into_iter().find(|file| file.extension() == Some("rlib"));
         libraries.extend(rlib.map(|rlib| (artifact.target.name, artifact.features.len(), rlib)));
     }
-    let mut arguments = vec![format!("-Ldependency={}/deps", workspace::debug_dir()?.display())];
+    let mut arguments = Vec::from_iter(search_paths);
     for name in crates {
         // If a build script also uses a crate, cargo builds a second copy with fewer features. We
         // pick the copy with the most features.
