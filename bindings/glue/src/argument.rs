@@ -328,6 +328,16 @@ impl RecipeCall {
         self.operation
     }
 
+    /// Returns the handle of the cache and the path, if this call is a cache lookup.
+    pub(crate) fn as_lookup(&self) -> Option<(u64, &str)> {
+        match (self.operation.name, &self.arguments[..]) {
+            ("cache_get" | "cache_children", [Argument::Number(cache), Argument::Text(path)]) => {
+                Some((cache.cast_unsigned(), path))
+            }
+            _ => None,
+        }
+    }
+
     /// Moves the argument called `name` out of the call. Returns [`Argument::Absent`] if the
     /// operation has no such argument, or if it has already been taken.
     fn take(&mut self, name: &str) -> Argument {

@@ -223,6 +223,13 @@ impl Client {
         self.check_open().is_ok() && self.0.recipes.holds(recipe)
     }
 
+    /// Answers `cache_get` or `cache_children` without a ticket. Returns `None` if the lookup must
+    /// wait or would fail, in which case the binding submits it like any other operation.
+    pub fn try_lookup(&self, operation: &str, cache: u64, path: &str) -> Option<Value> {
+        self.check_open().ok()?;
+        self.0.recipes.try_lookup(operation, cache, path)
+    }
+
     /// Returns `true` if the recipe with this handle has started, and is neither ending nor ended.
     pub fn is_running(&self, recipe: u64) -> bool {
         self.0.owner.is_here() && self.0.recipes.is_running(recipe)

@@ -34,7 +34,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, Either, join_all, ready, select};
+use futures::future::{BoxFuture, Either, join_all, poll_fn, ready, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client as core;
 use pinfold_client::internal::{bind_write, is_stalled};
@@ -43,7 +43,7 @@ use pinfold_system::internal::lock;
 use rustc_hash::FxHashMap;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, coop};
 
 use crate::argument::RecipeCall;
 use crate::error::code;
@@ -190,8 +190,21 @@ impl Recipes {
     }
 
     /// Starts an operation and delivers its result under `ticket`. Operations start in submission
-    /// order, so their first requests are also sent in that order.
+    /// order, so their first requests are also sent in that order. A cache lookup sends no request,
+    /// and may overtake earlier operations.
     pub(crate) fn submit(self: &Arc<Self>, ticket: u64, call: RecipeCall) -> Result<(), Error> {
+        if let Some((cache, path)) = call.as_lookup()
+            && let Some(value) = self.try_lookup(call.operation().name, cache, path)
+        {
+            // The lock keeps a concurrent shutdown from closing the inbox before the result is in.
+            let ops = lock(&self.ops);
+            if ops.is_none() {
+                return Err(Error::closed());
+            }
+            self.inbox.complete(ticket, Ok(value));
+            return Ok(());
+        }
+
         let is_progress = matches!(call.operation().name, "worker_progress" | "claim_progress");
         // An item whose completion is aborted would be processed again.
         let is_completion = call.operation().name == "locking_queue_complete";
@@ -577,11 +590,25 @@ async fn run_until_interrupted(
             Ok(()) = cancelled => Error::cancelled(),
         }
     });
-    match select(work, interruption).await {
+    match yield_without_budget(select(work, interruption)).await {
         Either::Left((result, _)) => result,
         // Dropping `work` releases anything it had started to acquire.
         Either::Right((error, _work)) => Err(error),
     }
+}
+
+/// Makes the executor yield if `operation` is pending and the cooperative budget is used up.
+///
+/// `FuturesUnordered` yields when its futures wake themselves, but Tokio defers such wake-ups. Each
+/// turn would then poll all remaining operations in vain, so a burst would take quadratic time.
+fn yield_without_budget<F: Future + Unpin>(mut operation: F) -> impl Future<Output = F::Output> {
+    poll_fn(move |context| {
+        let poll = operation.poll_unpin(context);
+        if poll.is_pending() && !coop::has_budget_remaining() {
+            context.waker().wake_by_ref();
+        }
+        poll
+    })
 }
 
 #[cfg(test)]
@@ -592,8 +619,25 @@ mod tests {
     async fn operation_starts_although_the_cooperative_budget_is_used_up() {
         let closed = std::future::pending();
         let (_cancel, cancelled) = oneshot::channel();
-        while tokio::task::coop::consume_budget().now_or_never().is_some() {}
+        while coop::consume_budget().now_or_never().is_some() {}
         let operation = run_until_interrupted(ready(Ok(Value::Null)).boxed(), closed, cancelled);
         assert!(operation.now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn burst_of_operations_takes_a_linear_number_of_polls() {
+        const OPERATIONS: u64 = 5_000;
+        static POLLS: AtomicU64 = AtomicU64::new(0);
+        let operation = |_| {
+            let mut step = coop::consume_budget().boxed();
+            let work = poll_fn(move |context| {
+                POLLS.fetch_add(1, Ordering::Relaxed);
+                step.poll_unpin(context).map(|()| Ok(Value::Null))
+            });
+            run_until_interrupted(work.boxed(), std::future::pending(), oneshot::channel().1)
+        };
+        let burst: FuturesUnordered<_> = (0..OPERATIONS).map(operation).collect();
+        tokio::spawn(burst.count()).await.unwrap();
+        assert!(POLLS.load(Ordering::Relaxed) < 2 * OPERATIONS, "{POLLS:?} polls");
     }
 }

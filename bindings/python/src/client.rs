@@ -117,6 +117,21 @@ impl Client {
         self.inner.holds(recipe)
     }
 
+    /// Answers a cache lookup, or returns `NotImplemented` if it must be submitted instead.
+    fn try_lookup<'py>(
+        &self,
+        operation: &str,
+        cache: u64,
+        path: &Bound<'py, PyAny>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let py = path.py();
+        let path = path.extract::<&str>().ok();
+        match path.and_then(|path| self.inner.try_lookup(operation, cache, path)) {
+            Some(found) => value::object(py, found),
+            None => Ok(py.NotImplemented().into_bound(py)),
+        }
+    }
+
     /// Returns `True` if an error of the leader's work only ends `term`.
     fn ends_term(&self, term: u64, code: i32, path: Option<&str>) -> bool {
         self.inner.ends_term(term, code, path)

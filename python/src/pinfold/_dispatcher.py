@@ -71,6 +71,13 @@ class Dispatcher:
             return self._try(self.begin(ticket or self._native.reserve(), op, abandon), backlog)
         return self._wait(ticket, op, timeout, abandon)
 
+    def look_up(self, operation: str, cache: int, path: str) -> Any:
+        """Returns the result of a cache lookup, which rarely has to wait."""
+        value = self._native.try_lookup(operation, cache, path)
+        if value is NotImplemented:
+            return self.call(_native.Op.recipe(operation, cache, path))
+        return value
+
     def submit(self, op: _native.Op, receive: Callable[[bool, Any], object]) -> int:
         """Calls :meth:`Router.submit`, and starts the thread that delivers the result."""
         self.start()

@@ -9,7 +9,7 @@ from contextlib import closing, suppress
 from contextvars import copy_context
 from typing import Any, TypeVar
 
-from . import _recipes
+from . import _conversion, _recipes
 from ._client.coroutines import cannot_await
 from ._client.limit import seconds
 from ._client.signatures import tell_types
@@ -344,6 +344,14 @@ class TreeCache(_RecipeStream, _recipes.TreeCache):
                 with suppress(CancelledError):
                     change = self._change(call.answer())
         return change
+
+    def get(self, path: str) -> Any:
+        """Returns the cached :class:`Data` of a znode, or ``None``, without contacting a server."""
+        return _conversion.cached(self._client._dispatcher.look_up("cache_get", self._recipe, path))
+
+    def children(self, path: str) -> Any:
+        """Returns the sorted names of a znode's cached children, without contacting a server."""
+        return self._client._dispatcher.look_up("cache_children", self._recipe, path)
 
     def _submit_request(self, op: Op) -> tuple[int, Any]:
         ticket = self._client._native.reserve()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client as core;
-use pinfold_recipes::internal::wait_until_loaded;
+use pinfold_recipes::internal::{is_cache_idle, wait_until_loaded};
 use pinfold_recipes::{
     CacheEvent, CachedNode, Group, GroupEvent, Member, Members, Membership, TreeCache,
 };
@@ -72,6 +72,15 @@ struct Cache {
 }
 
 impl Cache {
+    /// Answers a lookup. Returns `None` for any other operation.
+    fn look_up(&self, operation: &str, path: &str) -> Option<Value> {
+        match operation {
+            "cache_get" => Some(cached_value(self.tree.get(path))),
+            "cache_children" => Some(Value::Paths(self.tree.children(path))),
+            _ => None,
+        }
+    }
+
     /// Waits for the next change. Returns `None` once the cache has stopped.
     async fn change(&self) -> Option<RecipeEvent> {
         let node = |kind, path, node: CachedNode| RecipeEvent {
@@ -199,19 +208,25 @@ impl Recipes {
                     Some(change) => Ok(Value::Record(change?.into())),
                 }
             }
-            "get" => {
+            "get" | "children" => {
                 let recipe = call.handle()?;
                 let cache = self.find::<Cache>(recipe)?.borrow(recipe).await?;
-                Ok(cached_value(cache.tree.get(&call.text("path")?)))
-            }
-            "children" => {
-                let recipe = call.handle()?;
-                let cache = self.find::<Cache>(recipe)?.borrow(recipe).await?;
-                Ok(Value::Paths(cache.tree.children(&call.text("path")?)))
+                let path = call.text("path")?;
+                cache.look_up(call.operation().name, &path).ok_or_else(|| not_implemented(&call))
             }
             "stop" => self.stop_with(call.handle()?, async |_: Cache| Ok(())).await,
             _ => Err(not_implemented(&call)),
         }
+    }
+
+    /// Answers a cache lookup on the calling thread. Returns `None` if the executor must run it.
+    ///
+    /// A reply can wake its caller before the cache has applied the preceding event. Answering
+    /// at that moment would often return a znode that the caller has just deleted.
+    pub(crate) fn try_lookup(&self, operation: &str, recipe: u64, path: &str) -> Option<Value> {
+        self.find::<Cache>(recipe).ok()?.try_inspect(|cache| {
+            if is_cache_idle(&cache.tree) { cache.look_up(operation, path) } else { None }
+        })?
     }
 
     fn group(&self, call: &mut RecipeCall) -> Result<Group, Error> {

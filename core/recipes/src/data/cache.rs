@@ -13,6 +13,7 @@
 //! is created and deleted during a disconnect is not reported, and changes that arrive faster than
 //! the application consumes them are merged into one event.
 
+mod activity;
 mod updater;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -28,6 +29,7 @@ use tokio::task::JoinHandle;
 use crate::base::retry::Backoff;
 use crate::base::session::{invalid_argument, log_stopped};
 use crate::base::znode::poll_stat;
+use activity::Activity;
 use updater::Updater;
 
 /// The number of extra pending events that the cache allows before pruning obsolete events.
@@ -87,6 +89,7 @@ pub enum CacheEvent {
 pub struct TreeCache {
     shared: Arc<Shared>,
     task: JoinHandle<()>,
+    activity: Arc<Activity>,
 }
 
 impl TreeCache {
@@ -105,7 +108,9 @@ impl TreeCache {
             .map_err(|error| invalid_argument(format!("cannot cache {path:?}: {error}")))?;
         let shared = Arc::new(Shared::default());
         let update = keep_current(client.living(), path.to_owned(), max_depth, Arc::clone(&shared));
-        Ok(TreeCache { shared, task: tokio::spawn(update) })
+        let activity = Arc::new(Activity::default());
+        let task = tokio::spawn(Arc::clone(&activity).track(Box::pin(update)));
+        Ok(TreeCache { shared, task, activity })
     }
 
     /// Waits for the next change. The first events report the znodes that already exist.
@@ -167,6 +172,11 @@ pub async fn wait_until_loaded(cache: &TreeCache, client: &Client) -> Result<(),
         _ = cache.filled() => cache.error().map_or(Ok(()), Err),
         Err(error) = session.connected(), if is_connecting => Err(error),
     }
+}
+
+/// Returns `true` if `cache` has processed every event and reply that its session has received.
+pub fn is_cache_idle(cache: &TreeCache) -> bool {
+    cache.activity.is_idle()
 }
 
 /// Updates a cache in one session after another, until an error stops it.

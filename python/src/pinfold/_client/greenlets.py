@@ -139,6 +139,10 @@ class GreenletDispatcher(Dispatcher):
             return super().begin(ticket, op, abandon)
         return self._begin(ticket, lambda: self._native.submit_as(ticket, op), abandon)
 
+    def look_up(self, operation: str, cache: int, path: str) -> Any:
+        # A greenlet that polls a cache must let the others run.
+        return self.call(_native.Op.recipe(operation, cache, path))
+
     def _begin(self, ticket: int, submit: Callable[[], object], abandon: Abandon) -> Call:
         self.start()
         call = self._calls[ticket] = Call(self._native, ticket, abandon)
