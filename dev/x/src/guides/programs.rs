@@ -3,7 +3,7 @@
 //! `cargo x chaos outages` runs the tutorials' leaders.
 
 use super::{Args, start_server};
-use crate::build::{cache, node, python, workspace};
+use crate::build::{cache, capi, node, python, workspace};
 use crate::processes::Process;
 use crate::step::{self, Steps};
 use anyhow::{Context, Result, ensure};
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 struct Scenario {
     /// A program that runs during the whole scenario and is then interrupted.
     background: Option<&'static str>,
-    /// The programs to run, in order. Each program must print the contents of its `NAME.txt` file.
+    /// The programs to run, in order. Each program must print its [`expected_output`].
     /// If the program is a test, it only has to succeed.
     programs: &'static [&'static str],
     /// The lines that the background program must print, one after each entry of `programs`. Empty
@@ -64,6 +64,11 @@ const SCENARIOS: &[Scenario] = &[
         programs: &["front/elect.c"],
         reactions: &["candidates: 1"],
     },
+    Scenario {
+        background: None,
+        programs: &["znodes.py", "znodes.mjs", "znodes.c"],
+        reactions: &[],
+    },
     Scenario { background: None, programs: &["test_master_worker.py"], reactions: &[] },
     Scenario { background: None, programs: &["test_leader.py", "leader.test.mjs"], reactions: &[] },
     Scenario {
@@ -81,6 +86,9 @@ const TUTORIALS: &[[&str; 3]] = &[
     ["jobs/exports.c", "jobs/request_export.c", "jobs/exports.txt"],
 ];
 
+/// The test of the guide to one's own master, which starts its own servers.
+const SHARDS: &str = "shards/test_shards.py";
+
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     let is_selected =
         |scenario: &&Scenario| scenario.programs.iter().any(|name| args.selects(name));
@@ -90,6 +98,9 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
         let names = [scenario.background.as_slice(), scenario.programs].concat().join(", ");
         steps.next(format!("running {names}"));
         step::record_result(&names, run_scenario(scenario), failures);
+    }
+    if args.selects(SHARDS) {
+        step::record_result(SHARDS, check_shards(), failures);
     }
     if args.selects("tsconfig.json") {
         step::record_result("tsconfig.json", check_types(), failures);
@@ -112,13 +123,27 @@ fn run_scenario(scenario: &Scenario) -> Result<()> {
         if name.contains("test") {
             step::output(&mut command)?;
         } else {
-            step::expect_output(&mut command, &path(&format!("{name}.txt")))?;
+            step::expect_output(&mut command, &expected_output(name))?;
         }
         if let (Some(background), Some(expected)) = (&background, scenario.reactions.get(index)) {
             background.expect(expected)?;
         }
     }
     background.map_or(Ok(()), Background::interrupt)
+}
+
+/// Returns the file with the output of the program `name`. A program that prints the same text in
+/// every language has one file for all of them.
+fn expected_output(name: &str) -> PathBuf {
+    let own = path(&format!("{name}.txt"));
+    if own.exists() { own } else { path(name).with_extension("txt") }
+}
+
+fn check_shards() -> Result<()> {
+    let mut test = pytest(SHARDS)?;
+    test.env("C_MASTER", capi::compile(&path("shards/master.c"))?);
+    test.env("C_WORKER", capi::compile(&path("shards/worker.c"))?);
+    step::output(&mut test).map(drop)
 }
 
 /// Checks the coordination examples for Node with strict TypeScript.

@@ -1,0 +1,45 @@
+"""Assigns shards to the live workers while it leads. See docs/coordination/own-master.md."""
+
+import os
+import threading
+
+import pinfold
+
+SHARDS = 6
+
+client = pinfold.Client(os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181"), renew_session=True)
+changed = threading.Event()
+
+
+def assign(term: pinfold.Term) -> None:
+    workers = pinfold.Group(client, "/index/workers").members()
+    if not workers:
+        return
+    live = {str(worker.token) for worker in workers}
+
+    for shard in range(SHARDS):
+        path = f"/index/shards/{shard}"
+        owner, _, revoked = (client.get(path).data or b"").decode().partition(" ")
+        chosen = workers[shard % len(workers)]  # Put your own rule here.
+        if owner not in live:
+            term.write([pinfold.MultiOp.set(path, str(chosen.token).encode())])
+            print(f"assigned shard {shard} to {chosen.id}", flush=True)
+        elif owner != str(chosen.token) and not revoked:
+            term.write([pinfold.MultiOp.set(path, f"{owner} revoked".encode())])
+
+
+def lead(term: pinfold.Term) -> None:
+    print(f"process {os.getpid()} leads", flush=True)
+    term.on_lost(lambda _: changed.set())
+    while term.held:
+        assign(term)
+        changed.wait()
+        changed.clear()
+
+
+with client:
+    pinfold.watch_children(client, "/index/workers", lambda _: changed.set())
+    for shard in range(SHARDS):
+        pinfold.ensure_path(client, f"/index/shards/{shard}")
+        pinfold.watch_data(client, f"/index/shards/{shard}", lambda *_: changed.set())
+    pinfold.LeaderElection(client, "/index/master").run(lead, stop_on_signals=True)
