@@ -7,7 +7,7 @@ mod controls;
 mod function;
 pub(super) mod header;
 mod options;
-mod recipes;
+pub(super) mod recipes;
 mod rust;
 mod sections;
 mod session;

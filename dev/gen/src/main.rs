@@ -6,6 +6,8 @@
 
 mod attributes;
 mod c;
+mod calls;
+mod commands;
 mod errors;
 mod kotlin;
 mod node;
@@ -31,6 +33,8 @@ const GENERATORS: &[Generator] = &[
     // The `c` generator must run first, because the header is generated from its output.
     ("c", c::outputs),
     ("header", c::header::outputs),
+    ("calls", calls::outputs),
+    ("commands", commands::outputs),
     ("errors", errors::outputs),
     ("kotlin", kotlin::outputs),
     ("node", node::outputs),

@@ -414,7 +414,7 @@ fn pascal(name: &str) -> String {
     name.split('_').map(capitalized).collect()
 }
 
-fn camel(name: &str) -> String {
+pub(crate) fn camel(name: &str) -> String {
     let mut words = name.split('_');
     let first = words.next().unwrap_or_default().to_owned();
     first + &words.map(capitalized).collect::<String>()

@@ -10,6 +10,8 @@
 
 mod commands;
 mod input;
+#[doc(hidden)]
+pub mod internal;
 mod offline;
 mod output;
 mod serve;

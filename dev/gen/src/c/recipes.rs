@@ -115,7 +115,7 @@ fn function(operation: &Operation, name: &str, args: &'static [Arg]) -> Function
 }
 
 /// Splits `args` into the leading arguments and the trailing option set, if there is one.
-pub(super) fn split(args: &'static [Arg]) -> (&'static [Arg], Option<&'static OptionSet>) {
+pub(crate) fn split(args: &'static [Arg]) -> (&'static [Arg], Option<&'static OptionSet>) {
     let ends = |set: &&OptionSet| {
         let own = args.len().checked_sub(set.options.len());
         own.is_some_and(|own| {

@@ -69,6 +69,7 @@ const SCENARIOS: &[Scenario] = &[
         programs: &["znodes.py", "znodes.mjs", "znodes.c"],
         reactions: &[],
     },
+    Scenario { background: None, programs: &["test_reference.py"], reactions: &[] },
     Scenario { background: None, programs: &["test_master_worker.py"], reactions: &[] },
     Scenario { background: None, programs: &["test_leader.py", "leader.test.mjs"], reactions: &[] },
     Scenario {
