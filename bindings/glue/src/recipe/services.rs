@@ -5,6 +5,7 @@ use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use futures::future::{BoxFuture, FutureExt, OptionFuture, Shared};
 use pinfold_system::internal::lock;
 use tokio::sync::watch;
 
@@ -22,6 +23,8 @@ pub(super) struct Services(Mutex<BTreeMap<u64, Service>>);
 struct Service {
     kind: TypeId,
     has_ended: watch::Sender<bool>,
+    /// The return of a worker's tasks, once it has begun.
+    returning: Option<Shared<BoxFuture<'static, ()>>>,
 }
 
 impl Services {
@@ -34,13 +37,21 @@ impl Services {
             services.remove(&oldest);
         }
         let has_ended = watch::Sender::new(false);
-        services.insert(recipe, Service { kind: TypeId::of::<T>(), has_ended });
+        services.insert(recipe, Service { kind: TypeId::of::<T>(), has_ended, returning: None });
     }
 
     /// Records the end of a recipe. Does nothing if it is not a worker or a master.
     pub(super) fn record_end(&self, recipe: u64) {
         if let Some(service) = lock(&self.0).get(&recipe) {
             service.has_ended.send_replace(true);
+        }
+    }
+
+    /// Makes every call that stops a worker wait for `returning`. If a signal cancels the first
+    /// call, the next one must not let the application close the session during the return.
+    pub(super) fn record_return(&self, recipe: u64, returning: BoxFuture<'static, ()>) {
+        if let Some(service) = lock(&self.0).get_mut(&recipe) {
+            service.returning.get_or_insert_with(|| returning.shared());
         }
     }
 
@@ -59,6 +70,8 @@ impl Services {
         }
         // The wait fails only if the recipe has been forgotten, which happens after it has ended.
         drop(has_ended.wait_for(|has_ended| *has_ended).await);
+        let returning = lock(&self.0).get(&recipe).and_then(|service| service.returning.clone());
+        OptionFuture::from(returning).await;
         Ok(Value::Done)
     }
 

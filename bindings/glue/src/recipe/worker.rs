@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use pinfold_recipes::internal::wait_for_return;
 use pinfold_recipes::{
     AppHost, AttemptDetails, HandlerOutcome, ScheduleDefinition, TaskId, Worker, WorkerOptions,
     from_json,
@@ -91,6 +92,11 @@ impl Recipes {
         };
         if self.find::<HostedWorker>(recipe)?.wait(recipe, drain).await? {
             return Ok(Value::Done);
+        }
+
+        let returning = self.inspect_worker(recipe, |hosted| wait_for_return(hosted.kind.worker()));
+        if let Some(returning) = returning {
+            self.services.record_return(recipe, Box::pin(returning));
         }
         let stop = async |hosted: HostedWorker| match hosted.kind {
             WorkerKind::Plain(worker) if grace.is_zero() => worker.stop().await,

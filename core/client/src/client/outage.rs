@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::{Client, Error, SessionState};
 
 /// How long a request must be unanswered for its server to count as stalled.
@@ -42,4 +44,9 @@ pub fn has_pending_calls(client: &Client) -> bool {
 pub fn is_stalled(client: &Client) -> bool {
     client.state() != SessionState::Connected
         || client.shared().clock.unanswered_for() >= STALL_THRESHOLD
+}
+
+/// Returns when the session last received the response to a request other than a ping.
+pub fn last_response(client: &Client) -> Instant {
+    client.shared().clock.last_response()
 }

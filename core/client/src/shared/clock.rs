@@ -22,6 +22,8 @@ pub(crate) struct SessionClock {
     /// The time at which the client sent its oldest unanswered request, in microseconds after
     /// `base`, or `u64::MAX` if there is none.
     unanswered_since_us: AtomicU64,
+    /// The time at which the latest response arrived, in microseconds after `base`.
+    last_response_us: AtomicU64,
     sleep_clock: SleepClock,
     /// The value of `sleep_clock` at `base`.
     base_sleep_us: i64,
@@ -40,6 +42,7 @@ impl SessionClock {
             base: Instant::now(),
             last_contact_us: AtomicU64::new(0),
             unanswered_since_us: AtomicU64::new(u64::MAX),
+            last_response_us: AtomicU64::new(0),
             sleep_clock,
             base_sleep_us: sleep_clock(),
             known_sleep_us: AtomicU64::new(0),
@@ -77,6 +80,15 @@ impl SessionClock {
     pub(crate) fn unanswered_for(&self) -> Duration {
         let sent_us = self.unanswered_since_us.load(Ordering::Relaxed);
         Duration::from_micros(self.micros_until(Instant::now()).saturating_sub(sent_us))
+    }
+
+    /// Records that the response to a request other than a ping arrived at `received_at`.
+    pub(crate) fn record_response(&self, received_at: Instant) {
+        self.last_response_us.store(self.micros_until(received_at), Ordering::Relaxed);
+    }
+
+    pub(crate) fn last_response(&self) -> Instant {
+        self.base + Duration::from_micros(self.last_response_us.load(Ordering::Relaxed))
     }
 
     /// Records that a server answered a request that was sent at `sent_at`.

@@ -11,6 +11,7 @@ pub(crate) mod pause_marker;
 pub(crate) mod prefetch;
 mod recent_results;
 mod released;
+pub(crate) mod returning;
 mod settler;
 pub(crate) mod slots;
 pub(crate) mod table;

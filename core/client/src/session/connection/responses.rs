@@ -162,6 +162,7 @@ impl Session {
 
         self.last_zxid = self.last_zxid.max(header.zxid);
         self.record_contact(pending.sent_at);
+        self.shared.clock.record_response(connection.last_received);
         if pending.is_close {
             self.close_waiters.push(pending.completion);
             return Err(Disconnect::Closed);

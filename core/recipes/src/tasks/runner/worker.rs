@@ -24,8 +24,6 @@ const DEFAULT_CAPACITY: u32 = 8;
 pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(8);
 /// How long handlers have for their clean-up after a grace period.
 const CLEANUP_TIME: Duration = Duration::from_secs(1);
-/// How long to try to unregister. After that, the end of the session has the same effect.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The treatment of a handler that is still running when its worker stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,13 +191,14 @@ impl AppWorker {
     }
 
     /// Stops the master and the worker. Unfinished jobs return to the queue without using an
-    /// attempt. If the servers are unreachable, the call gives up after 2 s.
+    /// attempt. The call gives up with a warning after 2 s without a response, or after 10 s.
     ///
     /// # Errors
     /// Returns the error that had ended the worker or the master, if any.
     pub async fn stop(mut self) -> Result<(), Error> {
         self.resign();
         self.worker.request_stop();
+        let give_up = self.worker.wait_to_give_up();
         let stop = async {
             let resigned = self.master.await.unwrap_or(Ok(()));
             if let Some(worker) = Arc::into_inner(self.worker) {
@@ -207,7 +206,11 @@ impl AppWorker {
             }
             resigned
         };
-        timeout(LEAVE_TIMEOUT, stop).await.unwrap_or(Ok(()))
+        tokio::select! {
+            biased;
+            stopped = stop => stopped,
+            () = give_up => Ok(()),
+        }
     }
 
     /// Stops like [`AppWorker::stop`], except that each running job uses up its attempt.

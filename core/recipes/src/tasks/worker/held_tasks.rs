@@ -15,6 +15,7 @@ use crate::tasks::record::{Cause, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::recent_results::RecentResults;
+use crate::tasks::worker::returning::Unconfirmed;
 use crate::tasks::worker::settler::Settlements;
 use crate::tasks::worker::table::TaskTable;
 
@@ -48,6 +49,7 @@ pub(crate) struct HeldTasks {
     /// The failed attempts. The queue only exists once the application has asked for one.
     pub(crate) failures: OnceLock<EventQueue<FailedAttempt>>,
     pub(super) recent_results: Mutex<RecentResults>,
+    pub(super) unconfirmed: Unconfirmed,
 }
 
 impl HeldTasks {
@@ -64,7 +66,21 @@ impl HeldTasks {
             outlasts_outages: AtomicBool::new(false),
             failures: OnceLock::new(),
             recent_results: Mutex::default(),
+            unconfirmed: Unconfirmed::default(),
         }
+    }
+
+    /// Makes the current tasks count as unconfirmed, even after they have left the table.
+    pub(super) fn require_confirmation(&self) {
+        if !self.read(TaskTable::is_empty) {
+            self.unconfirmed.set(true);
+        }
+    }
+
+    /// Logs a warning if a stopping worker gives up any tasks.
+    pub(super) fn warn_if_unconfirmed(&self, worker: &str) {
+        self.require_confirmation();
+        self.unconfirmed.warn(worker);
     }
 
     /// Tells the application about `settlement` if it is a failure.

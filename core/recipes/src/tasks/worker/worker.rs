@@ -24,12 +24,14 @@ use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::host::HostHandle;
 use crate::tasks::worker::outcome::HandlerOutcome;
 use crate::tasks::worker::prefetch::Prefetch;
+use crate::tasks::worker::returning::wait_for_return_limit;
 use crate::tasks::worker::settler::Settler;
 use crate::tasks::worker::worker_loop::{Demand, Intake, WorkerLoop, register};
 
-/// The extra time that `stop_within` allows after its limit has elapsed. It uses this time to
-/// return unfinished tasks to the queue.
-const STOP_GRACE_PERIOD: Duration = Duration::from_secs(1);
+/// How long the return of unfinished tasks waits for each response.
+const RETURN_LIMIT: Duration = Duration::from_secs(1);
+/// The [`RETURN_LIMIT`] of an App's worker.
+const APP_RETURN_LIMIT: Duration = Duration::from_secs(2);
 
 /// A registered worker that receives tasks from the master.
 ///
@@ -43,6 +45,7 @@ pub struct Worker {
     /// worker accepts new tasks.
     published: watch::Receiver<Demand>,
     stop: watch::Sender<bool>,
+    return_limit: Duration,
     task: Option<JoinHandle<Result<(), Error>>>,
 }
 
@@ -112,7 +115,8 @@ impl Worker {
             host.outlast_outages();
         }
         let task = Some(worker_loop.spawn(registered, stopped));
-        Ok(Worker { host, demand, published, stop, task })
+        let return_limit = if is_for_app { APP_RETURN_LIMIT } else { RETURN_LIMIT };
+        Ok(Worker { host, demand, published, stop, return_limit, task })
     }
 
     /// Returns the handle with which a host runs the worker's tasks outside this runtime.
@@ -350,23 +354,38 @@ impl Worker {
     }
 
     /// Waits until the worker has ended, for any reason.
-    pub(crate) async fn wait_for_end(&self) {
+    pub(crate) fn wait_for_end(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut current = self.host.current.clone();
-        while current.changed().await.is_ok() {}
+        async move { while current.changed().await.is_ok() {} }
+    }
+
+    /// Waits until a stop that starts now must give up, and then warns of any unconfirmed tasks.
+    pub(crate) fn wait_to_give_up(&self) -> impl Future<Output = ()> + Send + use<> {
+        let host = Arc::clone(&self.host);
+        let limit = wait_for_return_limit(host.current.borrow().clone(), self.return_limit);
+        async move {
+            limit.await;
+            host.held_tasks.warn_if_unconfirmed(&host.id);
+        }
     }
 
     /// Drains the worker for at most `limit`, then stops it.
     ///
     /// While it drains, the worker accepts no new tasks and still delivers events. Tasks that are
-    /// unfinished after `limit` return to the queue without counting the attempt. If the servers
-    /// are unreachable, the call waits for at most one second beyond the limit.
+    /// unfinished after `limit` return to the queue without counting the attempt. That takes up to
+    /// 10 more seconds. If no server responds for one second, the call logs a warning and returns.
     ///
     /// # Errors
     /// Returns the same errors as [`Worker::stop`].
     pub async fn stop_within(self, limit: Duration) -> Result<(), Error> {
         // Stop the worker whether or not draining finished in time.
         drop(timeout(limit, self.drain()).await);
-        timeout(STOP_GRACE_PERIOD, self.stop()).await.unwrap_or(Ok(()))
+        let give_up = self.wait_to_give_up();
+        tokio::select! {
+            biased;
+            stopped = self.stop() => stopped,
+            () = give_up => Ok(()),
+        }
     }
 
     /// Stops the worker as if it had vanished, but without waiting for its session to end.
@@ -407,5 +426,19 @@ impl Worker {
 impl Drop for Worker {
     fn drop(&mut self) {
         self.request_stop();
+    }
+}
+
+/// Waits until a worker that is about to be stopped has ended, within the limits of
+/// [`Worker::stop_within`]. The future outlives the worker's handle.
+pub fn wait_for_return(worker: &Worker) -> impl Future<Output = ()> + Send + use<> {
+    let ended = worker.wait_for_end();
+    let give_up = worker.wait_to_give_up();
+    async {
+        tokio::select! {
+            biased;
+            () = ended => {}
+            () = give_up => {}
+        }
     }
 }

@@ -156,10 +156,13 @@ impl WorkerLoop {
         let settlements = self.settlements.clone();
         let outcome = tokio::select! {
             biased;
-            outcome = self.run_sessions(registration, stopped) => outcome,
+            outcome = self.run_sessions(registration, stopped.clone()) => outcome,
             never = held_tasks.enforce_time_limits(&id) => match never {},
             never = held_tasks.watch_handlers(&settlements) => match never {},
         };
+        if *stopped.borrow() || self.is_leaving() {
+            held_tasks.warn_if_unconfirmed(&id);
+        }
         if *self.owns_pause_marker.get_mut() {
             let path = self.layout.paused_worker(&id);
             let remove = || pause_marker::remove(&self.client, &path);
@@ -171,6 +174,10 @@ impl WorkerLoop {
             Err(error) if error.kind() == Closed => Ok(()),
             outcome => outcome,
         }
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.demand.borrow().intake == Intake::Leaving
     }
 
     async fn run_sessions(
@@ -197,13 +204,15 @@ impl WorkerLoop {
                 never = self.layout.renew_acl(&self.client) => match never {},
             };
 
+            if self.is_leaving() {
+                self.held_tasks.warn_if_unconfirmed(&self.options.id);
+            }
             self.revoke_all(&reason);
             if let Some(error) = failed.filter(|error| classify(error) == ErrorClass::Rejected) {
                 break Err(error);
             }
             // A draining worker that holds no tasks has no reason to register again.
-            let is_leaving = self.demand.borrow().intake == Intake::Leaving;
-            if is_leaving && self.held_tasks.read(TaskTable::is_empty) {
+            if self.is_leaving() && self.held_tasks.read(TaskTable::is_empty) {
                 break self.finish_shutdown(registration.remove()).await;
             }
 
@@ -303,6 +312,7 @@ impl WorkerLoop {
     /// Shuts the worker down gracefully. This method waits for the settlements in progress, returns
     /// all other tasks to the queue, and then unregisters the worker.
     async fn shut_down(&self, registration: &mut Registration) -> Result<(), Error> {
+        self.held_tasks.require_confirmation();
         let shutdown = async {
             for task in self.held_tasks.read(TaskTable::open_tasks) {
                 self.held_tasks.update(|table| table.remove(&task));
@@ -373,6 +383,7 @@ impl WorkerLoop {
                 has_foreign |= !is_own?;
             }
         }
+        self.held_tasks.unconfirmed.set(false);
         if has_foreign {
             registration.remove().await?;
             return Ok(true);

@@ -47,6 +47,9 @@ impl WorkerLoop {
             if !outlasts || has_ended(self.client.state()) {
                 return reason;
             }
+            if self.is_leaving() {
+                self.held_tasks.require_confirmation();
+            }
             let handlers = self.held_tasks.interrupt(&self.events, &reason, outage_settlement);
             tracing::warn!(
                 worker = self.options.id,
