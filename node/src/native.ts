@@ -264,6 +264,8 @@ interface NativeModule {
   defaultId(): string;
   /** Returns the time on the clock of the deadlines that `pinfold work` sets. */
   monotonicMs(): number;
+  /** Counts the signals that are not copies. The caller must already listen for them. */
+  NativeStopRequests: new () => { onSignal(): number; remainingWindowMs(): number };
 }
 
 /** @internal */

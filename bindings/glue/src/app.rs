@@ -12,8 +12,8 @@ pub use pinfold_client::Error;
 use pinfold_client::ErrorKind;
 pub use pinfold_recipes::TaskOptions;
 pub use pinfold_recipes::app::{App, Attempt, AttemptError, Binary, Handlers, Job, Output};
-use pinfold_system::StopSignals;
 pub use pinfold_system::flush_c_output;
+use pinfold_system::internal::{StopRequests, catch_worker_signals};
 use serde_json::Value;
 
 use crate::slot::Slot;
@@ -59,20 +59,21 @@ pub fn work(
     catches_signals: bool,
     should_stop: impl Fn() -> bool + Send + Sync + 'static,
 ) -> Result<(), crate::Error> {
-    let signals = catches_signals.then(StopSignals::catch);
-    let obeys_signals = !App::is_supervised();
+    let counter = (catches_signals && !App::is_supervised()).then(StopRequests::start);
+    let _signals = catches_signals.then(catch_worker_signals);
     block_on(None, async move {
-        let count = || {
-            let signals = signals.iter().filter(|_| obeys_signals).map(StopSignals::count);
-            signals.sum::<usize>().max(should_stop().into())
-        };
+        let count = || counter.as_ref().map_or(0, StopRequests::count).max(should_stop().into());
         let requests = stream::unfold(0, async |seen| {
             while count() <= seen {
                 tokio::time::sleep(STOP_CHECK_INTERVAL).await;
             }
             Some(((), seen + 1))
         });
-        app.work_until_requested(handlers, concurrency, requests).await
+        let outcome = app.work_until_requested(handlers, concurrency, requests).await;
+        if let Some(counter) = &counter {
+            tokio::time::sleep(counter.remaining_window()).await;
+        }
+        outcome
     })
 }
 

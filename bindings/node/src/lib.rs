@@ -18,6 +18,7 @@ mod log;
 mod memory_queue;
 mod options;
 mod outbox;
+mod process;
 mod recipe;
 mod server;
 mod template;

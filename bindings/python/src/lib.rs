@@ -21,6 +21,7 @@ mod multi;
 mod op;
 mod options;
 mod outbox;
+mod process;
 mod recipe;
 mod server;
 mod stat;
@@ -45,6 +46,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<multi::ReadOp>()?;
     module.add_class::<op::Op>()?;
     module.add_class::<outbox::OutboxTable>()?;
+    module.add_class::<process::StopRequests>()?;
     module.add_class::<server::Server>()?;
     module.add_class::<template::CallReceipts>()?;
     module.add_class::<template::Template>()?;

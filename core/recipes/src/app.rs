@@ -52,6 +52,7 @@ use futures::future::FutureExt;
 use futures::stream::{self, Stream, StreamExt};
 pub use pinfold_client::Error;
 use pinfold_client::{Client, ClientBuilder, ErrorCode, ErrorKind};
+use pinfold_system::internal::StopRequests;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
@@ -240,8 +241,8 @@ impl App {
     }
 
     /// Runs jobs like [`App::work_until`], until the process receives SIGTERM or SIGINT. A second
-    /// signal ends the grace period. Under `pinfold work --exec`, the worker ignores those signals,
-    /// because the supervisor handles them.
+    /// signal, at least 500 ms later, ends the grace period. Under `pinfold work --exec`, the
+    /// worker ignores those signals, because the supervisor handles them.
     ///
     /// Tokio never restores the default action of the two signals.
     ///
@@ -254,8 +255,14 @@ impl App {
         };
         let signals = [listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?];
         let signals = signals.map(|mut signal| stream::poll_fn(move |cx| signal.poll_recv(cx)));
-        let count = if App::is_supervised() { 0 } else { usize::MAX };
-        let requests = stream::select_all(signals).take(count);
+        if App::is_supervised() {
+            return self.work_until_requested(handlers, concurrency, stream::empty()).await;
+        }
+
+        StopRequests::observe_host();
+        let mut counter = StopRequests::start();
+        let requests = stream::select_all(signals)
+            .flat_map(move |()| stream::repeat(()).take(counter.on_signal()));
         self.work_until_requested(handlers, concurrency, requests).await
     }
 

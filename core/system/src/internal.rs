@@ -1,12 +1,15 @@
-//! Locking that ignores poisoning, for Pinfold's own crates. This module is not a stable API.
-//!
-//! Every critical section in Pinfold leaves its data consistent. A panic in one thread is
-//! therefore no reason to fail the other users of a lock, which include destructors and calls from
-//! other languages.
+//! The exports that only Pinfold's own crates use. They can change with any release.
 
 use std::sync::{LockResult, Mutex, MutexGuard, PoisonError};
 
+pub use crate::stop_requests::{SIGNAL_COPY_WINDOW, StopRequests};
+pub use crate::stop_signals::catch_worker_signals;
+
 /// Locks `mutex`, even if another thread panicked while holding it.
+///
+/// Every critical section in Pinfold leaves its data consistent. A panic in one thread is
+/// therefore no reason to fail the other users of a lock, which include destructors and calls from
+/// other languages.
 pub fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     ignore_poison(mutex.lock())
 }

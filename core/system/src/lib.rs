@@ -19,6 +19,7 @@ pub mod internal;
 #[cfg_attr(not(target_os = "macos"), path = "linux.rs")]
 mod platform;
 mod posix;
+mod stop_requests;
 mod stop_signals;
 
 use std::time::Duration;

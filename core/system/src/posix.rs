@@ -46,16 +46,19 @@ pub fn is_signal_ignored(signal: Signal) -> bool {
 }
 
 /// Returns the address of the handler of `signal`, or `SIG_DFL` or `SIG_IGN`.
-#[allow(unsafe_code, reason = "no safe wrapper reads a signal's action without replacing it")]
 pub(crate) fn signal_handler(signal: libc::c_int) -> libc::sighandler_t {
+    signal_action(signal).sa_sigaction
+}
+
+#[allow(unsafe_code, reason = "no safe wrapper reads a signal's action without replacing it")]
+pub(crate) fn signal_action(signal: libc::c_int) -> libc::sigaction {
     let mut action = MaybeUninit::<libc::sigaction>::zeroed();
     // SAFETY: Without a new action, the call only writes the current one to `action`. All zeros are
     // a valid value of the struct, so it is also initialised if the call fails.
-    let action = unsafe {
+    unsafe {
         libc::sigaction(signal, std::ptr::null(), action.as_mut_ptr());
         action.assume_init()
-    };
-    action.sa_sigaction
+    }
 }
 
 /// Returns the stack size of a pthread with default attributes in bytes, or 0 if it is unknown.

@@ -1,7 +1,7 @@
 import * as argument from "../argument";
 import { optionFields } from "../client";
 import { PinfoldError } from "../error";
-import { runUntilSignal } from "../host/signals";
+import { onStopRequest, runUntilSignal } from "../host/signals";
 import { SIGNAL } from "../inbox";
 import type { NativeTemplates, NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
@@ -446,7 +446,7 @@ export class App {
 
   /**
    * Runs the tasks inside this process until it receives SIGTERM or SIGINT, then stops as
-   * `AppWorker.stop` does. A second signal ends the grace period.
+   * `AppWorker.stop` does. A second signal, at least 500 ms later, ends the grace period.
    *
    * Unlike `pinfold work`, this cannot kill a handler that hangs, and does not survive a crash.
    */
@@ -455,8 +455,10 @@ export class App {
       if (!(error instanceof StoppedError)) throw error;
     });
     if (!worker) return;
-    await runUntilSignal(worker.ended, (isRepeated) =>
-      worker.stop(isRepeated ? { graceMs: 0 } : {}),
+    await runUntilSignal(
+      worker.ended,
+      (isRepeated) => worker.stop(isRepeated ? { graceMs: 0 } : {}),
+      onStopRequest,
     );
   }
 

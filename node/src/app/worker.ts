@@ -1,7 +1,7 @@
 // Runs the tasks of an App inside the calling process.
 
 import type { Client } from "../client";
-import { runUntilSignal } from "../host/signals";
+import { onStopRequest, runUntilSignal } from "../host/signals";
 import { type AttemptFunction, Worker } from "../recipes/tasks/worker";
 import { runAttempt } from "./attempt";
 import { type Details, withDetails } from "./current";
@@ -55,6 +55,7 @@ async function enterUntilSignal(hooks: Hooks): Promise<() => Promise<void>> {
   await runUntilSignal(
     entering.then(() => {}),
     async () => stop(),
+    onStopRequest,
   );
   return entering;
 }

@@ -1,5 +1,7 @@
 // Runs a leader, a master or a worker until the process receives SIGTERM or SIGINT.
 
+import { isMainThread } from "node:worker_threads";
+import { native } from "../native";
 import { clearTimeout, setTimeout } from "./timers";
 
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
@@ -32,6 +34,27 @@ export function onFirstSignal(listener: () => void): () => void {
   };
 }
 
+/** Registers a listener, and returns a function that removes it. */
+type Listen = (listener: () => void) => () => void | Promise<void>;
+
+/**
+ * @internal Like `onSignal`, but ignores copies. The removal waits until no copy can arrive,
+ * because that would kill the process.
+ */
+export function onStopRequest(listener: () => void): ReturnType<Listen> {
+  // The signal handlers of the process belong to the main thread.
+  if (!isMainThread) return onSignal(listener);
+  const remove = onSignal(() => {
+    for (let count = requests.onSignal(); count > 0; count--) listener();
+  });
+  const requests = new native.NativeStopRequests();
+  return async () => {
+    const remainingMs = requests.remainingWindowMs();
+    if (remainingMs > 0) await new Promise((resolve) => setTimeout(resolve, remainingMs));
+    remove();
+  };
+}
+
 /**
  * @internal Waits for `ended`, and calls `stop` for each signal that arrives in the meantime.
  * `isRepeated` is `false` for the first signal.
@@ -39,15 +62,16 @@ export function onFirstSignal(listener: () => void): () => void {
 export async function runUntilSignal(
   ended: Promise<void>,
   stop: (isRepeated: boolean) => Promise<void>,
+  listen: Listen = onSignal,
 ): Promise<void> {
   let count = 0;
-  let ignoreSignals = (): void => {};
+  let ignoreSignals: ReturnType<Listen> = () => {};
   const stopped = new Promise<void>((resolve, reject) => {
-    ignoreSignals = onSignal(() => void stop(count++ > 0).then(resolve, reject));
+    ignoreSignals = listen(() => void stop(count++ > 0).then(resolve, reject));
   });
   try {
     await Promise.race([ended, stopped]);
   } finally {
-    ignoreSignals();
+    await ignoreSignals();
   }
 }

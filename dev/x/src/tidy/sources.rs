@@ -31,6 +31,7 @@ const UNSAFE_FILES: &[&str] = &[
     "core/system/src/allocator.rs",
     "core/system/src/macos.rs",
     "core/system/src/posix.rs",
+    "core/system/src/stop_requests.rs",
     "core/system/src/stop_signals.rs",
     "dev/process/src/environment.rs",
 ];

@@ -14,8 +14,7 @@ from .._client.limit import seconds
 from .._dispatcher import logger
 from .._native import Op
 from .._recipes.tasks.failure import GiveBack
-from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
-from .._recipes.tasks.signals import on_signal
+from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS, on_stop_request, run_blocking
 from .._vocabulary import ClosedError, InvalidHandleError
 from ..client import Client
 from ..errors import Error
@@ -93,19 +92,19 @@ class LocalWorker:
     def _run(self, grace: float) -> None:
         """Runs the worker until SIGTERM or SIGINT arrives."""
 
-        def interrupt() -> None:
+        def interrupt(_: int) -> None:
             raise KeyboardInterrupt
 
         seconds(grace)
         is_started = False
         try:
             # The exception unwinds the lifespans that have started.
-            with suppress(KeyboardInterrupt), on_signal(interrupt):
+            with suppress(KeyboardInterrupt), on_stop_request(interrupt):
                 # This thread only waits, so the handlers can use the loop of the import.
                 self._start(loop_of_thread() if self._app._needs_event_loop else None)
                 is_started = True
             if is_started and self._worker is not None:
-                self._worker.run(grace)
+                run_blocking(self._worker, grace, ignores_copies=True)
         finally:
             self.stop(0)
 

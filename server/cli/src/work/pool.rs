@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use pinfold_recipes::internal::ReturnReason;
 use pinfold_recipes::{Assignment, Cause, Failure, HandlerOutcome};
+use pinfold_system::internal::SIGNAL_COPY_WINDOW;
 use tokio::time::Instant;
 
 pub(super) use self::child::ChildExit;
@@ -47,9 +48,6 @@ pub(super) use self::usage::PoolUsage;
 /// a child can exceed the memory limit.
 const BUSY_TICK: Duration = Duration::from_millis(50);
 const IDLE_TICK: Duration = Duration::from_secs(1);
-/// The time within which a second signal counts as a copy of the first. Ctrl-C reaches both the
-/// supervisor and a wrapper such as `npx`, which forwards it.
-const SIGNAL_ECHO: Duration = Duration::from_millis(100);
 
 pub(super) type ChildId = u64;
 
@@ -304,19 +302,28 @@ impl Pool {
         }
     }
 
+    /// Returns `true` if a signal at this time is only a copy of the last one that counted.
+    pub(super) fn is_signal_copy(&self, now: Instant) -> bool {
+        matches!(
+            self.phase,
+            PoolPhase::Stopping { since, then: PoolEnd::Stopped, .. }
+                if now < since + SIGNAL_COPY_WINDOW
+        )
+    }
+
     /// Handles SIGTERM or Ctrl-C. The first signal starts the grace period, the second ends it, and
     /// the third kills the children.
     pub(super) fn on_signal(&mut self, now: Instant) {
+        if self.is_signal_copy(now) {
+            return;
+        }
         match &mut self.phase {
             PoolPhase::Stopping { since, deadline, then: PoolEnd::Stopped } => {
-                if now < *since + SIGNAL_ECHO {
-                    return;
-                }
+                *since = now;
                 if *deadline <= now {
                     return self.kill_all();
                 }
                 tracing::info!("received another signal; returning the running tasks");
-                *since = now;
                 *deadline = now;
                 self.expire_grace(now);
             }

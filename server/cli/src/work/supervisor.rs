@@ -204,6 +204,9 @@ impl<'a> Supervisor<'a> {
         let recorded = async { while self.writes.next().await.is_some() {} };
         let interrupted = async {
             signals.next().await;
+            while self.pool.is_signal_copy(Instant::now()) {
+                signals.next().await;
+            }
             self.pool.on_signal(Instant::now());
             sleep_until(now + MIN_COMMIT_TIMEOUT).await;
         };
@@ -240,7 +243,7 @@ impl<'a> Supervisor<'a> {
                 )))
             }
             (None, Ok(PoolEnd::Stopped)) if unrecorded > 0 => Err(Failure::Lost(
-                "stopped before the servers confirmed every outcome; those tasks count as \
+                "stopped before the servers confirmed every outcome; those jobs may count as \
                  interrupted by a crash"
                     .to_owned(),
             )),

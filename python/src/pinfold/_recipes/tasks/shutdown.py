@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine
-from contextlib import suppress
+import time
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from ..._client.limit import seconds
+from ..._native import StopRequests
 from ..._vocabulary import ClosedError, InvalidHandleError
 from .signals import on_signal
 
@@ -15,12 +17,59 @@ SHUTDOWN_GRACE_SECONDS = 8.0
 """The default grace period, which ends before Docker follows SIGTERM with SIGKILL."""
 
 
-def run_blocking(recipe: Any, grace: float | None) -> None:
-    """Runs a recipe of the synchronous client until it ends or a signal arrives, then stops it."""
+@contextmanager
+def on_stop_request(listener: Callable[[int], object]) -> Iterator[None]:
+    """Like :func:`on_signal`, but ignores copies. ``listener`` gets the number of new requests.
 
-    def interrupt() -> None:
-        # Every blocking call of the client can be interrupted by this exception.
-        raise KeyboardInterrupt
+    The block exits only once no copy can arrive, because that would kill the process.
+    """
+    requests = StopRequests()
+
+    def notify() -> None:
+        if count := requests.on_signal():
+            listener(count)
+
+    with on_signal(notify):
+        requests.observe_host()
+        try:
+            yield
+        finally:
+            time.sleep(requests.remaining_window())
+
+
+def run_blocking(recipe: Any, grace: float | None, ignores_copies: bool = False) -> None:
+    """Runs a recipe of the synchronous client until it ends or a signal arrives, then stops it."""
+    requests = 0
+    is_in_step = False
+
+    def interrupt(count: int = 1) -> None:
+        nonlocal requests, is_in_step
+        requests += count
+        if is_in_step:
+            # A second exception would break the clean-up after the first.
+            is_in_step = False
+            # Every blocking call of the client can be interrupted by this exception.
+            raise KeyboardInterrupt
+
+    def completes(step: Callable[[], None]) -> bool:
+        """Runs ``step``, and returns ``False`` if a signal interrupts it."""
+        nonlocal is_in_step
+        try:
+            try:
+                is_in_step = True
+                step()
+            finally:
+                is_in_step = False
+        except KeyboardInterrupt:
+            return False
+        return True
+
+    def serve() -> None:
+        if requests:
+            return
+        if not recipe._started:
+            recipe.start()
+        recipe.wait()
 
     def stop(timeout: float | None) -> None:
         # The handle is invalid if the recipe never started.
@@ -29,23 +78,21 @@ def run_blocking(recipe: Any, grace: float | None) -> None:
 
     seconds(grace)
     recipe._client._guard()
-    with on_signal(interrupt):
+    with on_stop_request(interrupt) if ignores_copies else on_signal(interrupt):
         try:
-            with suppress(KeyboardInterrupt):
-                if not recipe._started:
-                    recipe.start()
-                recipe.wait()
+            completes(serve)
         finally:
-            try:
-                stop(grace)
-            except KeyboardInterrupt:
-                stop(None)
+            has_stopped = completes(lambda: stop(grace if requests < 2 else None))
+            # An interrupted return continues, and the next call waits for it within its limits.
+            while not has_stopped:
+                has_stopped = completes(lambda: stop(None))
 
 
 async def run_async(recipe: Any, grace: float | None) -> None:
     """Runs a recipe of the asyncio client until it ends or a signal arrives, then stops it."""
     loop = asyncio.get_running_loop()
     steps: list[asyncio.Task[None]] = []
+    stops: list[Any] = []
 
     async def completes(coroutine: Coroutine[Any, Any, None]) -> bool:
         """Runs ``coroutine``, and returns ``False`` if a signal interrupts it."""
@@ -66,7 +113,8 @@ async def run_async(recipe: Any, grace: float | None) -> None:
 
     async def stop(timeout: float | None) -> None:
         with suppress(InvalidHandleError, ClosedError):
-            await recipe.stop(timeout)
+            stops.append(recipe.stop(timeout))
+            await stops[-1]
 
     seconds(grace)
     with on_signal(lambda: loop.call_soon_threadsafe(lambda: steps[-1].cancel())):
@@ -74,4 +122,8 @@ async def run_async(recipe: Any, grace: float | None) -> None:
             await completes(serve())
         finally:
             if not await completes(stop(grace)):
-                await completes(stop(None))
+                while not await completes(stop(None)):
+                    # A stop outlives its step. Once it is cancelled too, the return continues, and
+                    # the next call waits for it only within its limits.
+                    while stops:
+                        recipe._client._native.cancel(stops.pop()._ticket)

@@ -283,6 +283,18 @@ fn signal_returns_offers_at_once_and_running_tasks_after_the_grace_period() {
 }
 
 #[test]
+fn each_counted_signal_has_its_own_window_for_copies() {
+    let mut scene = alone(AttemptTerms::default());
+    for effect in ["Resign", "Cancel t-1 1s", "Kill(1)"] {
+        scene.pool.on_signal(scene.now);
+        assert_eq!(scene.plan(), [effect]);
+        scene.wait(SECOND * 4 / 10);
+        scene.pool.on_signal(scene.now);
+        assert_eq!(scene.wait(SECOND / 10), NOTHING);
+    }
+}
+
+#[test]
 fn exiting_child_gets_the_grace_period_unless_such_children_pile_up() {
     let mut scene = Scene::new(PoolSettings { max_tasks: Some(1), ..settings(1, 1) });
     let recycle = |scene: &mut Scene, task| {

@@ -1,0 +1,32 @@
+//! The signals and the standard streams of a worker's process.
+
+use napi_derive::napi;
+use pinfold_system::internal::{self as system, StopRequests};
+
+/// Counts the requests to stop. See [`StopRequests`] for the methods.
+#[napi]
+pub struct NativeStopRequests {
+    inner: StopRequests,
+}
+
+#[napi]
+impl NativeStopRequests {
+    /// Starts to count. The caller must already listen for both signals.
+    #[napi(constructor)]
+    pub fn start() -> Self {
+        StopRequests::observe_host();
+        NativeStopRequests { inner: StopRequests::start() }
+    }
+
+    /// Handles a signal, and returns the number of new requests.
+    #[napi]
+    pub fn on_signal(&mut self) -> u32 {
+        self.inner.on_signal().try_into().unwrap_or(u32::MAX)
+    }
+
+    /// Returns how long a copy can still arrive.
+    #[napi]
+    pub fn remaining_window_ms(&self) -> f64 {
+        self.inner.remaining_window().as_secs_f64() * 1e3
+    }
+}
