@@ -51,8 +51,12 @@ pub(crate) enum QueueCommand {
     /// start of each line.
     ///
     /// The worker runs with or without a master. After SIGINT or SIGTERM it finishes the current
-    /// job and exits. A second signal stops the job immediately. If the program is not found, the
-    /// worker takes no job and exits with status 127.
+    /// job and exits. If the signal also ends the program, the job returns to the queue without
+    /// using an attempt. A second signal, at least 500 ms later, stops and returns the job at once.
+    ///
+    /// If the servers do not confirm that job's outcome, the worker exits with status 75, and the
+    /// job may count as crashed. If the program is not found, the worker takes no job and exits
+    /// with status 127.
     Work(Work),
     /// Prints the number of jobs in each state, the number of workers, and the master.
     Ls(ListArgs),

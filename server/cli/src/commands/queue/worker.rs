@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
-use pinfold_client::{Client, Error, ErrorKind, SessionState};
+use pinfold_client::{Client, Error, ErrorKind, Outcome, SessionState};
+use pinfold_recipes::internal::wait_for_return_limit;
 use pinfold_recipes::{Claim, TaskId, TaskQueue, max_payload};
+use pinfold_system::internal::{SIGNAL_COPY_WINDOW, StopRequests};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
 use tokio::sync::watch;
@@ -24,12 +26,14 @@ use crate::commands::guard::Streams;
 use crate::commands::session::{
     Session, add_path_context, close, default_name, grace_period, parse_path,
 };
-use crate::commands::signals::{SHUTDOWN_SIGNALS, Signals};
+use crate::commands::signals::{SHUTDOWN_SIGNALS, Signals, killed_by};
 
 /// How long to keep forwarding standard error after a program has been stopped.
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the worker keeps trying to store an outcome after a second signal.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the return of a job waits for each response after a second signal.
+const RETURN_LIMIT: Duration = Duration::from_secs(2);
 
 /// Arguments of `queue work`.
 #[derive(Debug, Args)]
@@ -56,32 +60,43 @@ pub(crate) struct Work {
     session: Session,
 }
 
-/// Returns a channel that counts the `SIGINT` and `SIGTERM` signals received.
+/// Returns a channel that counts the `SIGINT` and `SIGTERM` signals received, without copies.
 ///
 /// After the first signal the worker claims no more jobs. After the second it stops the current
 /// job.
-fn count_signals() -> Result<watch::Receiver<u32>, Failure> {
+fn count_signals() -> Result<watch::Receiver<usize>, Failure> {
     let mut signals = Signals::listen(&SHUTDOWN_SIGNALS)?;
+    StopRequests::observe_host();
+    let mut requests = StopRequests::start();
     let (sender, signal_count) = watch::channel(0);
     tokio::spawn(async move {
         loop {
             signals.next().await;
-            sender.send_modify(|count| *count += 1);
+            sender.send_modify(|count| *count += requests.on_signal());
         }
     });
     Ok(signal_count)
 }
 
 /// Waits until at least `times` signals have been received.
-async fn wait_for_signals(signal_count: &mut watch::Receiver<u32>, times: u32) {
+async fn wait_for_signals(signal_count: &mut watch::Receiver<usize>, times: usize) {
     // This cannot fail, because the sender lives as long as the runtime.
     let _ = signal_count.wait_for(|count| *count >= times).await;
 }
 
-/// Waits until the worker must stop trying to settle a job.
-async fn wait_to_give_up(signal_count: &mut watch::Receiver<u32>) {
+/// Waits until the worker must stop trying to return a job.
+async fn wait_to_give_up(client: &Client, signal_count: &mut watch::Receiver<usize>) {
     wait_for_signals(signal_count, 2).await;
-    sleep(SETTLE_TIMEOUT).await;
+    wait_for_return_limit(client.clone(), RETURN_LIMIT).await;
+}
+
+/// Returns `true` if a program has exited with `status` because the whole service is being stopped.
+///
+/// A shell or a JVM that such a signal ends has the same status as a process that it kills.
+async fn is_ended_by_stop(status: u8, signal_count: &mut watch::Receiver<usize>) -> bool {
+    // The signal can reach the program before it reaches the worker.
+    SHUTDOWN_SIGNALS.into_iter().any(|signal| status == exit_code(killed_by(signal)))
+        && timeout(SIGNAL_COPY_WINDOW, wait_for_signals(signal_count, 1)).await.is_ok()
 }
 
 /// Claims and runs jobs until a signal arrives or the `--tasks` limit is reached.
@@ -105,7 +120,15 @@ pub(crate) async fn work(arguments: &Work) -> Result<u8, Failure> {
         };
         match claimed {
             Ok(claim) => {
-                attempt(arguments, claim, &client, &mut signal_count).await?;
+                let task = claim.task.clone();
+                let is_confirmed = attempt(arguments, claim, &client, &mut signal_count).await?;
+                if !is_confirmed && *signal_count.borrow() > 0 {
+                    close(&client).await;
+                    return Err(Failure::Lost(format!(
+                        "stopped before the servers confirmed the outcome of job {task}; it may \
+                         count as interrupted by a crash"
+                    )));
+                }
             }
             Err(_) if client.state() == SessionState::Expired => {
                 tracing::warn!("session expired; opening a new session");
@@ -126,7 +149,7 @@ pub(crate) async fn work(arguments: &Work) -> Result<u8, Failure> {
     // A claim may be in flight. If the session ended first, its job would use an attempt.
     tokio::select! {
         () = queue.settled() => {}
-        () = wait_to_give_up(&mut signal_count) => {}
+        () = wait_to_give_up(&client, &mut signal_count) => {}
     }
     close(&client).await;
     Ok(0)
@@ -145,17 +168,14 @@ async fn renew(client: &Client) -> Result<Client, Failure> {
     }
 }
 
-/// Runs the program for one claimed job and records the outcome.
-///
-/// If there is no room for the outcome, the worker waits for room or a second signal. After any
-/// other rejection it logs the error and continues. The attempt is then recorded as failed, with
-/// the server's error as the reason, unless the job already belongs to another worker.
+/// Runs the program for one claimed job and records the outcome. Returns `false` if the servers
+/// have not confirmed the end of the attempt.
 async fn attempt(
     Work { program: argv, inheritance, .. }: &Work,
     claim: Claim,
     client: &Client,
-    signal_count: &mut watch::Receiver<u32>,
-) -> Result<(), Failure> {
+    signal_count: &mut watch::Receiver<usize>,
+) -> Result<bool, Failure> {
     let variables = [
         ("PINFOLD_TASK", claim.task.to_string()),
         ("PINFOLD_ATTEMPT", claim.attempt.to_string()),
@@ -170,7 +190,7 @@ async fn attempt(
         Ok(started) => started,
         Err(failure) => {
             // The program never ran, so the job must not use an attempt.
-            if let Err(error) = claim.leave().await {
+            if let Err(error) = leave(claim, client, signal_count).await {
                 tracing::warn!(%error, "cannot return the job; holding it until the session ends");
             }
             return Err(failure);
@@ -187,20 +207,62 @@ async fn attempt(
         program.stop(grace_period(client)).await;
         pipes.finish().await;
     }
-    let give_up = wait_to_give_up(signal_count);
-    let recorded = tokio::select! {
-        recorded = settle(&claim, outcome, limit) => recorded,
-        () = give_up => Err(Error::new(ErrorKind::Closed, "received a second signal")),
-    };
-    if let Err(error) = recorded {
-        tracing::warn!(task = %claim.task, %error, "cannot settle the job; abandoning it");
-        // Wait until the failure has been recorded. If this is the last job, the process is about
-        // to exit. Exiting before the write completes would lose the failure reason.
-        if let Err(error) = claim.leave().await {
-            tracing::warn!(%error, "cannot abandon the job; holding it until the session ends");
+
+    let outcome = match outcome {
+        Ok(ProgramEnd::Failed { status, .. }) if is_ended_by_stop(status, signal_count).await => {
+            Err("the worker's signal has also ended the program".to_owned())
         }
+        outcome => outcome,
+    };
+    Ok(record(claim, outcome, client, signal_count).await)
+}
+
+/// Records the outcome of an attempt. Returns `false` if the servers have not confirmed its end.
+///
+/// If there is no room for the outcome, the worker waits for room or a second signal. After any
+/// other rejection it logs the error and continues. The attempt is then recorded as failed, with
+/// the server's error as the reason, unless the job already belongs to another worker.
+async fn record(
+    claim: Claim,
+    outcome: Result<ProgramEnd, String>,
+    client: &Client,
+    signal_count: &mut watch::Receiver<usize>,
+) -> bool {
+    let give_up = async {
+        wait_for_signals(signal_count, 2).await;
+        sleep(SETTLE_TIMEOUT).await;
+    };
+    let recorded = tokio::select! {
+        recorded = settle(&claim, outcome, max_payload(client)) => recorded,
+        () = give_up => Err(second_signal_error()),
+    };
+    let Err(error) = recorded else { return true };
+    tracing::warn!(task = %claim.task, %error, "cannot settle the job; abandoning it");
+    if error.outcome() == Outcome::SessionOver || client.state() == SessionState::Expired {
+        return false;
     }
-    Ok(())
+
+    // Wait until the failure has been recorded. If this is the last job, the process is about to
+    // exit. Exiting before the write completes would lose the failure reason.
+    let Err(error) = leave(claim, client, signal_count).await else { return true };
+    tracing::warn!(%error, "cannot abandon the job; holding it until the session ends");
+    false
+}
+
+/// Calls [`Claim::leave`], for a limited time after a second signal.
+async fn leave(
+    claim: Claim,
+    client: &Client,
+    signal_count: &mut watch::Receiver<usize>,
+) -> Result<(), Error> {
+    tokio::select! {
+        left = claim.leave() => left,
+        () = wait_to_give_up(client, signal_count) => Err(second_signal_error()),
+    }
+}
+
+fn second_signal_error() -> Error {
+    Error::new(ErrorKind::Closed, "received a second signal").with_outcome(Outcome::MaybeApplied)
 }
 
 /// Stores the outcome of a program that has exited. An error is the reason why the worker stopped

@@ -1,10 +1,12 @@
 //! Tests of how `pinfold queue work` forwards standard error, orders its tasks and stops.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
+use std::thread::sleep;
 use std::time::Duration;
 
 use pinfold_proto::ErrorCode;
+use pinfold_server::Server;
 use pinfold_testkit::RawClient;
 use pinfold_testkit::relay::Relay;
 
@@ -86,4 +88,62 @@ fn signal_during_a_claim_does_not_cost_the_task_its_attempt() {
     for place in ["assign/w", "dead"] {
         assert_eq!(client.exists(&format!("/q/{place}/{task}"), false), ErrorCode::NoNode);
     }
+}
+
+/// Starts a worker whose only job has one attempt. Returns it with the ID of the job's process.
+fn start_busy_worker(server: &Server, hosts: &str, script: &str) -> (Running, String) {
+    run(server, &["queue", "submit", "/q", "p", "--max-attempts", "1"]);
+    let script = format!("echo $$ >&2; {script}");
+    let options = ["queue", "work", "/q", "--tasks=1", "--session-timeout=40s", "--hosts", hosts];
+    let mut command = pinfold(server, &options);
+    command.args(["--", "sh", "-c", &script]).stderr(Stdio::piped());
+    let mut worker = Running::start(command);
+    let line = BufReader::new(worker.child.stderr.as_mut().unwrap()).lines().next().unwrap();
+    let program = line.unwrap().rsplit(' ').next().unwrap().to_owned();
+    (worker, program)
+}
+
+fn assert_job_is(server: &Server, state: &str) {
+    let counts = run(server, &["queue", "ls", "/q"]);
+    assert!(text(&counts.stdout).contains(&format!("{state:10}1")), "{counts:?}");
+}
+
+fn shell(script: &str) {
+    assert!(Command::new("sh").args(["-c", script]).status().unwrap().success());
+}
+
+#[test]
+fn copy_of_a_signal_lets_the_job_finish() {
+    let server = server();
+    let (mut worker, _) = start_busy_worker(&server, &server.address(), "sleep 2");
+    // Two equal signals could merge into one.
+    shell(&format!("kill -TERM {0}; kill -INT {0}", worker.child.id()));
+    assert_eq!(worker.status(), Some(0));
+    assert_job_is(&server, "done");
+}
+
+#[test]
+fn job_returns_only_if_the_signal_that_ends_its_program_also_stops_the_worker() {
+    for (targets, state) in [("$w $p", "waiting"), ("$p $w", "waiting"), ("$p", "dead")] {
+        let server = server();
+        let (mut worker, program) = start_busy_worker(&server, &server.address(), "exec sleep 600");
+        shell(&format!("w={} p={program}; kill -TERM {targets}", worker.child.id()));
+        assert_eq!(worker.status(), Some(0));
+        assert_job_is(&server, state);
+    }
+}
+
+#[test]
+fn unconfirmed_return_ends_with_status_75() {
+    let server = server();
+    let relay = Relay::to(&server.address()).unwrap();
+    let (mut worker, _) = start_busy_worker(&server, relay.address(), "exec sleep 600");
+    relay.silence();
+    while worker.child.try_wait().unwrap().is_none() {
+        worker.signal("-TERM");
+        sleep(Duration::from_millis(200));
+    }
+    assert_eq!(worker.status(), Some(75));
+    // The worker has not waited for its session to expire.
+    assert_job_is(&server, "assigned");
 }
