@@ -266,6 +266,10 @@ interface NativeModule {
   monotonicMs(): number;
   /** Counts the signals that are not copies. The caller must already listen for them. */
   NativeStopRequests: new () => { onSignal(): number; remainingWindowMs(): number };
+  /** Redirects a closed standard output or error to `/dev/null`. */
+  discardOutput(descriptor: number): void;
+  /** Discards standard output or error in the background once it is closed. */
+  watchOutputs(): void;
 }
 
 /** @internal */

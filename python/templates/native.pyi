@@ -31,9 +31,11 @@ __all__ = [
     "check_metadata",
     "default_id",
     "describe_options",
+    "discard_output",
     "end_log",
     "error_type_of",
     "next_log_record",
+    "watch_outputs",
 ]
 
 VERSION: Final[str]
@@ -52,6 +54,8 @@ def next_log_record(timeout: float) -> tuple[str, str, str] | None: ...
 def end_log() -> None: ...
 def default_id() -> str: ...
 def error_type_of(cause: str, reason: str) -> str: ...
+def discard_output(descriptor: int) -> None: ...
+def watch_outputs() -> None: ...
 
 @final
 class StopRequests:

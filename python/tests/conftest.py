@@ -31,7 +31,9 @@ from pinfold._stream import AsyncStream, Stream
 pytest_plugins = ["pinfold.pytest_plugin", "report_encoding"]
 
 # The leak check counts the entries of /proc.
-collect_ignore = [] if sys.platform == "linux" else ["test_resources.py"]
+collect_ignore = (
+    [] if sys.platform == "linux" else ["test_resources.py", "work/test_work_output.py"]
+)
 
 _numbers = itertools.count(1)
 

@@ -30,3 +30,15 @@ impl NativeStopRequests {
         self.inner.remaining_window().as_secs_f64() * 1e3
     }
 }
+
+/// Redirects a closed standard output or error to `/dev/null`.
+#[napi]
+pub(crate) fn discard_output(descriptor: i32) {
+    system::discard_output(descriptor);
+}
+
+/// Discards standard output or error in the background once it is closed.
+#[napi]
+pub(crate) fn watch_outputs() {
+    system::watch_outputs();
+}

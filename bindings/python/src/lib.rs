@@ -55,6 +55,8 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(options::describe_options, module)?)?;
     module.add_function(wrap_pyfunction!(log::next_log_record, module)?)?;
     module.add_function(wrap_pyfunction!(log::end_log, module)?)?;
+    module.add_function(wrap_pyfunction!(process::discard_output, module)?)?;
+    module.add_function(wrap_pyfunction!(process::watch_outputs, module)?)?;
     module.add_function(wrap_pyfunction!(check_metadata, module)?)?;
     module.add_function(wrap_pyfunction!(default_id, module)?)?;
     module.add_function(wrap_pyfunction!(error_type_of, module)?)?;

@@ -29,3 +29,15 @@ impl StopRequests {
         lock(&self.0).remaining_window().as_secs_f64()
     }
 }
+
+/// Redirects a closed standard output or error to `/dev/null`.
+#[pyfunction]
+pub(crate) fn discard_output(py: Python<'_>, descriptor: i32) {
+    py.detach(|| system::discard_output(descriptor));
+}
+
+/// Discards standard output or error in the background once it is closed.
+#[pyfunction]
+pub(crate) fn watch_outputs() {
+    system::watch_outputs();
+}

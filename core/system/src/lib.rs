@@ -13,6 +13,7 @@ compile_error!("Pinfold does not support Windows. Build it in WSL 2, which `wsl 
 mod allocator;
 #[cfg(not(target_os = "macos"))]
 mod cgroup;
+mod closed_output;
 #[doc(hidden)]
 pub mod internal;
 #[cfg_attr(target_os = "macos", path = "macos.rs")]

@@ -8,6 +8,7 @@ import { stopper } from "../hooks";
 import type { Database } from "../outbox/outbox";
 import { Channel, type QueryFrame } from "./channel";
 import { describeLoadError, loadApp, settleImport } from "./load";
+import { tolerateClosedOutput } from "./output";
 import { Runner } from "./runner";
 
 const PROTOCOL = 1;
@@ -24,6 +25,7 @@ async function main(target: string): Promise<void> {
   // when its children stop.
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
   makeOutputBlocking();
+  tolerateClosedOutput();
   keepContextOfMicrotaskErrors();
   let runner: Runner | undefined;
   let leaveLifespans = (): Promise<void> => Promise.resolve();

@@ -43,6 +43,7 @@ from .exiting import prepare_exit
 from .interruption import Interrupter
 from .loader import LoadError, load_app
 from .outbox.relay import Answerer
+from .output import tolerate_closed_output
 from .task import AsyncTask
 
 _SOCKET = 3
@@ -424,6 +425,7 @@ def main() -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         # Otherwise, output to a pipe would appear late and be lost when the process is killed.
         sys.stdout.reconfigure(line_buffering=True)
+    tolerate_closed_output()
     connect_debugger()
     channel = _Channel()
     child, begin_exit = _Child(channel), prepare_exit(_flush)
