@@ -30,7 +30,7 @@ from pinfold._stream import AsyncStream, Stream
 # Installed, the package is found by pytest itself.
 pytest_plugins = ["pinfold.pytest_plugin", "report_encoding"]
 
-# The leak check counts the entries of /proc.
+# The leak check counts the entries of /proc, and the tests of output need /dev/full.
 collect_ignore = (
     [] if sys.platform == "linux" else ["test_resources.py", "work/test_work_output.py"]
 )
