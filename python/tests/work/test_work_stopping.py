@@ -58,6 +58,25 @@ def test_outcomes_are_confirmed_on_a_slow_link_despite_repeated_signals(tmp_path
         assert (status.place, status.attempt) == ("waiting", 1)
 
 
+def test_outcomes_that_are_confirmed_while_the_worker_leaves_count(tmp_path: Path) -> None:
+    """Large jobs return a few at a time, which takes longer than the wait for outcomes."""
+    (tmp_path / "tasks.py").write_text(
+        "import asyncio, pinfold\napp = pinfold.App('/hazards')\n"
+        "@app.task\nasync def hang(_):\n    print('hanging')\n    await asyncio.sleep(1000)"
+    )
+    with (
+        pinfold.Server() as server,
+        supervise(tmp_path, server.address, "-p1", "-c16", "--grace=0s") as supervisor,
+    ):
+        with submitter(server.address) as app:
+            for _ in range(16):
+                app.remote("hang").submit("x" * 50_000)
+        supervisor.wait_for("hanging", 16)
+        server.delay_link(200)
+        assert supervisor.stop() == 0
+        assert len(supervisor.find("returned in")) == 16
+
+
 def test_repeated_signals_end_the_wait_for_a_server_that_is_down(tmp_path: Path) -> None:
     options = ["-p1", "--grace=1h", "--session-timeout=40s"]
     with (

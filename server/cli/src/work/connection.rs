@@ -1,5 +1,6 @@
 //! The supervisor's place in the queue: its session and the worker of its application.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -92,9 +93,16 @@ impl QueueConnection {
     }
 
     /// Unregisters and closes the session. Returns the error that had stopped the worker or the
-    /// master, if any.
-    pub(super) async fn leave(self) -> Result<(), Error> {
-        let stopped = self.worker.stop().await;
+    /// master, if any. `meanwhile` runs until the worker has stopped.
+    pub(super) async fn leave(
+        self,
+        meanwhile: impl Future<Output = Infallible>,
+    ) -> Result<(), Error> {
+        let stopped = tokio::select! {
+            biased;
+            never = meanwhile => match never {},
+            stopped = self.worker.stop() => stopped,
+        };
         close(&self.client).await;
         stopped
     }

@@ -24,17 +24,23 @@ pub(super) struct AttemptNotes {
     pub(super) has_exited: bool,
 }
 
+/// The result of writing an outcome or a progress report.
+pub(super) struct Written {
+    /// Whether an outcome could not be recorded.
+    pub(super) is_lost: bool,
+    /// The task's failure, if it is final and the child has had no chance to log it.
+    pub(super) unseen: Option<FinalFailure>,
+}
+
 /// Settles a task whose handler has ended. The log line follows the commit, so `done` means that
 /// the result is stored.
-///
-/// Returns the failure if it is final and the child has had no chance to log it.
 pub(super) async fn record(
     host: &HostHandle,
     task: &Assignment,
     ending: Ending,
     AttemptNotes { stack, has_exited, .. }: AttemptNotes,
     log: AttemptLog,
-) -> Option<FinalFailure> {
+) -> Written {
     let is_last = || host.terms(task).is_some_and(|terms| terms.is_last);
     let mut is_unseen = has_exited && stack.is_empty() && is_last();
     let (outcome, reason, trace, recorded) = match ending {
@@ -78,7 +84,8 @@ pub(super) async fn record(
         }
     };
 
-    let is_final = is_unseen && recorded.is_ok() && matches!(outcome, "failed" | "timed-out");
+    let is_lost = recorded.is_err();
+    let is_final = is_unseen && !is_lost && matches!(outcome, "failed" | "timed-out");
     match recorded {
         Err(error) if outcome == "done" || error.kind() != ErrorKind::ClaimLost => {
             log.report(task, "lost", &describe_loss(outcome, &error), &trace);
@@ -88,12 +95,13 @@ pub(super) async fn record(
     }
 
     let Assignment { task: id, name, attempt, .. } = task;
-    is_final.then(|| FinalFailure {
+    let unseen = is_final.then(|| FinalFailure {
         id: id.to_string(),
         name: name.clone(),
         attempt: *attempt,
         reason,
-    })
+    });
+    Written { is_lost, unseen }
 }
 
 /// The name, the reason and the stack trace under which a handler's outcome is reported.

@@ -22,7 +22,7 @@ use super::memory::{MemoryMonitor, ProcessIds};
 use super::monitor::{Monitor, WorkerStatus};
 use super::npm::NpmShell;
 use super::outboxes::Outboxes;
-use super::outcome::AttemptNotes;
+use super::outcome::{AttemptNotes, Written};
 use super::pool::{
     ChildExit, ChildFeatures, ChildId, Delivery, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run,
 };
@@ -84,7 +84,7 @@ pub(super) struct Supervisor<'a> {
     /// The starts that are being recorded.
     starts: FuturesUnordered<LocalBoxFuture<'static, StartOutcome>>,
     /// The outcomes and progress reports that are being recorded.
-    writes: FuturesUnordered<LocalBoxFuture<'static, Option<FinalFailure>>>,
+    writes: FuturesUnordered<LocalBoxFuture<'static, Written>>,
     /// The final failures that no child has seen yet.
     unseen: VecDeque<FinalFailure>,
     outboxes: Outboxes,
@@ -174,7 +174,8 @@ impl<'a> Supervisor<'a> {
                     }
                 }
                 Some(first) = self.writes.next() => {
-                    self.unseen.extend(once(first).chain(ready_items(&mut self.writes)).flatten());
+                    let written = once(first).chain(ready_items(&mut self.writes));
+                    self.unseen.extend(written.filter_map(|write| write.unseen));
                     self.unseen.truncate(MAX_UNSEEN_FAILURES);
                 }
                 Some(event) = offer => {
@@ -222,11 +223,21 @@ impl<'a> Supervisor<'a> {
         self.wait_for_writes(signals).await;
 
         // Recording an outcome needs the worker's session, so the worker leaves only now.
-        let unrecorded = self.writes.len();
-        self.writes.clear();
+        let mut unrecorded = self.writes.len();
         self.starts.clear();
         if let Some(connection) = self.connection {
-            connection.leave().await?;
+            // On a slow link, the last writes are confirmed while the worker leaves.
+            let host = Arc::clone(&connection.host);
+            let count_writes = async {
+                while let Some(write) = self.writes.next().await {
+                    // A return also ends without an error if its session does.
+                    if !write.is_lost && host.is_connected() {
+                        unrecorded -= 1;
+                    }
+                }
+                std::future::pending().await
+            };
+            connection.leave(count_writes).await?;
         }
 
         match (self.failure, self.pool.into_end()) {
@@ -458,7 +469,7 @@ impl<'a> Supervisor<'a> {
             {
                 tracing::warn!(task = %task.task, %error, "cannot store a progress report");
             }
-            None
+            Written { is_lost: false, unseen: None }
         }));
     }
 
@@ -658,8 +669,8 @@ impl<'a> Supervisor<'a> {
         self.writes.push(Box::pin(async move {
             let Some((ending, duration)) = ending else {
                 // This fails if the worker has already lost the task, which has the same effect.
-                drop(host.release(&*task).await);
-                return None;
+                let is_lost = host.release(&*task).await.is_err();
+                return Written { is_lost, unseen: None };
             };
             let log = AttemptLog { monitor, duration, trace_id: notes.trace_id.take() };
             outcome::record(&host, &task, ending, notes, log).await
