@@ -76,7 +76,7 @@ struct Runner<'a> {
     started: Instant,
 }
 
-pub(crate) fn run(args: Args) -> Result<()> {
+pub(crate) fn run(mut args: Args) -> Result<()> {
     if args.list {
         for (command, level) in [("cargo x test", BASIC), ("cargo x test --extended", EXTENDED)] {
             println!("{command}:");
@@ -95,6 +95,8 @@ pub(crate) fn run(args: Args) -> Result<()> {
         args.arguments.is_empty() || args.parts.len() == 1,
         "arguments after `--` need exactly one part, as in `cargo x test rust -- FILTER`"
     );
+    args.parts = parts::select(&args.parts, &args.arguments);
+
     cache::dir()?;
     let dir = tempfile::tempdir()?;
     let runner = Runner { args: &args, dir: dir.path(), started: Instant::now() };

@@ -173,12 +173,15 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("planted-bugs", "Check that the simulation finds every planted bug")
         .runs("part planted-bugs")
         .arguments_after("--"),
-    Part::new("sim", "Simulate ensembles and clients under faults")
+    Part::new("sim", "Simulate random requests under faults; also selects every sim-* part")
         .runs("sim")
-        .options("--quick-build --seeds 2..4", "--seeds 0..1000"),
-    Part::new("sim-requests", "Simulate ensembles and clients under faults, with more seeds")
-        .runs("sim")
-        .options("--quick-build --seeds 4..6", "--seeds 1000..1100"),
+        .options("--quick-build --seeds 2..6", "--seeds 0..1100"),
+    Part::new("sim-storage", "Simulate one server that crashes during writes and recovery")
+        .runs("sim --scenario storage")
+        .options("--quick-build --seeds 6..8", "--seeds 0..1000"),
+    Part::new("sim-recovery", "Simulate disks that are restored, wiped or rolled back")
+        .runs("sim --scenario recovery")
+        .options("--quick-build --seeds 2..3", "--seeds 0..1000"),
     Part::new("sim-recipes", "Simulate locks, elections and task queues under faults")
         .runs("sim --scenario recipes")
         .options("--quick-build --seeds 2..4", "--seeds 0..1000"),
@@ -217,6 +220,15 @@ pub(super) fn of(level: &'static [Stage]) -> impl Iterator<Item = &'static Part>
 /// Returns the parts of both levels.
 pub(super) fn all() -> impl Iterator<Item = &'static Part> {
     of(BASIC).chain(of(EXTENDED))
+}
+
+/// Returns the names of the parts that `names` select. `sim` selects all simulations, unless it has
+/// `arguments`, which choose their own scenario.
+pub(super) fn select(names: &[String], arguments: &[String]) -> Vec<String> {
+    let has_all_simulations = arguments.is_empty() && names.iter().any(|name| name == "sim");
+    let is_selected =
+        |name: &String| names.contains(name) || (has_all_simulations && name.starts_with("sim-"));
+    all().map(|part| part.name.to_owned()).filter(is_selected).collect()
 }
 
 impl Part {
@@ -258,6 +270,15 @@ mod tests {
             let command = format!("cargo x {}", part.command_line(false, &[]).join(" "));
             assert!(seen.insert(command), "{} repeats another part", part.name);
         }
+    }
+
+    #[test]
+    fn sim_selects_every_simulation_unless_it_has_arguments() {
+        let simulations = super::all().filter(|part| part.command_line(false, &[])[0] == "sim");
+        let simulations: Vec<_> = simulations.map(|part| part.name).collect();
+        assert_eq!(super::select(&["sim".to_owned()], &[]), simulations);
+        assert_eq!(super::select(&["sim".to_owned()], &["--debug".to_owned()]), ["sim"]);
+        assert_eq!(super::select(&["sim-jobs".to_owned()], &[]), ["sim-jobs"]);
     }
 
     #[test]
