@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use anyhow::Result;
-use pinfold_proto::records::{CreateRequest, DeleteRequest, GetDataRequest, SetDataRequest};
-use pinfold_proto::{CreateMode, OpCode};
+use pinfold_proto::OpCode;
+use pinfold_proto::records::{GetDataRequest, SetDataRequest};
 
 use crate::recorder::{Measurement, Recorder, Tasks};
 use crate::session::Session;
@@ -17,22 +17,16 @@ pub(crate) struct Requests {
     count: usize,
     gets: Vec<GetDataRequest>,
     set: SetDataRequest,
-    create: CreateRequest,
-    /// The path prefix of the znodes that this session creates.
-    prefix: String,
 }
 
 impl Requests {
-    pub(crate) fn new(plan: &Plan, session: usize, parent: &str) -> Requests {
+    pub(crate) fn new(plan: &Plan, session: usize) -> Requests {
         let path = |index: usize| znodes::read_path(session * 17 + index * 31);
-        let data = znodes::payload(plan);
         Requests {
             workload: plan.workload,
             count: 0,
             gets: (0..64).map(|index| GetDataRequest { path: path(index), watch: false }).collect(),
             set: znodes::set_request(znodes::write_path(session), plan),
-            create: znodes::create_request(String::new(), data, CreateMode::Persistent),
-            prefix: format!("{parent}/n{session}"),
         }
     }
 
@@ -40,14 +34,6 @@ impl Requests {
     pub(crate) fn append(&mut self, session: &mut Session) -> i32 {
         self.count += 1;
         match (self.workload, self.count % 2, self.count % 10) {
-            (Workload::Turnover, 0, _) => {
-                let path = std::mem::take(&mut self.create.path);
-                session.request(OpCode::Delete, &DeleteRequest { path, version: -1 })
-            }
-            (Workload::Turnover, _, _) => {
-                self.create.path = format!("{}-{}", self.prefix, self.count);
-                session.request(OpCode::Create, &self.create)
-            }
             (Workload::Set, _, _) | (Workload::Steady, 0, _) | (Workload::Mixed, _, 0) => {
                 session.request(OpCode::SetData, &self.set)
             }
@@ -57,13 +43,11 @@ impl Requests {
 }
 
 pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
-    let mut setup = znodes::prepare(plan).await?;
-    let siblings = if plan.workload == Workload::Turnover { plan.nodes } else { 0 };
-    let parent = znodes::create_parent(&mut setup, siblings, CreateMode::Persistent).await?;
+    let setup = znodes::prepare(plan).await?;
     let recorder = Rc::new(Recorder::new());
     let mut sessions = Tasks::new();
     for (index, mut session) in Session::open_all(plan).await?.into_iter().enumerate() {
-        let mut requests = Requests::new(plan, index, &parent);
+        let mut requests = Requests::new(plan, index);
         let (window, recorder) = (plan.window.max(1), recorder.clone());
         sessions.spawn_local(async move {
             let append =

@@ -8,7 +8,6 @@
 mod chart;
 mod cluster;
 mod comparison;
-mod curves;
 mod docs_page;
 mod etcd;
 mod failover;
@@ -67,7 +66,7 @@ use xtask::step::{self, Steps};
 #[derive(clap::Parser)]
 #[command(name = "cargo x bench", bin_name = "cargo x bench", verbatim_doc_comment)]
 pub(crate) struct Args {
-    /// Run only these rows, or only these curves with --curves
+    /// Run only these rows
     #[arg(long, value_name = "ROW", num_args = 1..)]
     only: Vec<String>,
     /// List the rows and exit
@@ -86,9 +85,6 @@ pub(crate) struct Args {
     /// Skip the rows that the --json file already contains
     #[arg(long, requires = "json")]
     resume: bool,
-    /// Instead of the rows, measure how costs grow with the number of znodes, siblings and watches
-    #[arg(long, conflicts_with_all = ["json", "readme"])]
-    curves: bool,
     /// Measure the rows that docs/reference/performance.md shows, and regenerate its table and
     /// chart. With --only, the other rows come from the --json file, and must be from the same
     /// commit and machine
@@ -190,7 +186,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     }
     let origin = Origin::current()?;
     let mut results = Results::open(args.json.clone())?;
-    let mut rows = if args.curves { Vec::new() } else { select(ROWS, |row| row.name, &args.only)? };
+    let mut rows = select_rows(&args.only)?;
     rows.retain(|row| !args.resume || !results.contains(row.name));
     if args.readme {
         rows.retain(|row| !args.only.is_empty() || headlines::shows(row.name));
@@ -219,9 +215,6 @@ pub(crate) fn run(args: Args) -> Result<()> {
         if args.quick { (Some(1), 0.2) } else { (args.rounds.map(usize::from), args.seconds) };
     let (quick, counts_threads) = (args.quick, args.threads);
     let harness = Harness { programs, dir: dir.path(), rounds, seconds, quick, counts_threads };
-    if args.curves {
-        return harness.measure_curves(&args.only);
-    }
     let failures = harness.measure_all(&rows, &origin, &mut results)?;
     let missed: Vec<String> = results.outcomes.iter().flat_map(Outcome::missed_targets).collect();
     println!("missed targets: {}", missed.len());
@@ -230,14 +223,14 @@ pub(crate) fn run(args: Args) -> Result<()> {
     if args.readme { docs_page::update(&results.outcomes) } else { Ok(()) }
 }
 
-/// Returns the rows or curves with the given names, or all of them if `names` is empty.
-fn select<'a, T>(all: &'a [T], name_of: fn(&T) -> &str, names: &[String]) -> Result<Vec<&'a T>> {
-    let known: Vec<&str> = all.iter().map(name_of).collect();
+/// Returns the rows with the given names, or all of them if `names` is empty.
+fn select_rows(names: &[String]) -> Result<Vec<&'static Row>> {
+    let known: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
     if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
         bail!("unknown benchmark {name:?}; choose from {}", known.join(", "));
     }
-    let is_named = |row: &T| names.iter().any(|name| name == name_of(row));
-    Ok(all.iter().filter(|row| names.is_empty() || is_named(row)).collect())
+    let is_named = |row: &Row| names.iter().any(|name| name == row.name);
+    Ok(ROWS.iter().filter(|row| names.is_empty() || is_named(row)).collect())
 }
 
 #[cfg(test)]

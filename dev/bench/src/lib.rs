@@ -6,7 +6,6 @@
 
 mod burst;
 mod closed_loop;
-mod fanout;
 mod open_loop;
 mod plan;
 mod recorder;
@@ -18,7 +17,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 pub use plan::{Plan, Workload};
-pub use recorder::{Latency, Measurement, processor_time, resident_bytes};
+pub use recorder::{Latency, Measurement};
 
 /// Extra time that a run may take to create its znodes and to receive the last replies.
 const GRACE_PERIOD: Duration = Duration::from_secs(300);
@@ -31,11 +30,8 @@ const GRACE_PERIOD: Duration = Duration::from_secs(300);
 pub async fn run(plan: &Plan) -> Result<Measurement> {
     let workload = async {
         match plan.workload {
-            Workload::Get | Workload::Set | Workload::Mixed | Workload::Turnover => {
-                closed_loop::run(plan).await
-            }
+            Workload::Get | Workload::Set | Workload::Mixed => closed_loop::run(plan).await,
             Workload::Steady => open_loop::run(plan).await,
-            Workload::Watch => fanout::run(plan).await,
             Workload::Fill => znodes::fill(plan).await,
         }
     };

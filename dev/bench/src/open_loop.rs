@@ -9,7 +9,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use pinfold_proto::CreateMode;
 use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::burst::BurstThread;
@@ -87,8 +86,7 @@ async fn drive_session(
 }
 
 pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
-    let mut setup = znodes::prepare(plan).await?;
-    let parent = znodes::create_parent(&mut setup, 0, CreateMode::Persistent).await?;
+    let setup = znodes::prepare(plan).await?;
     // The session sends no pings, so it would expire during a long run.
     setup.close().await?;
     let recorder = Rc::new(Recorder::new());
@@ -107,7 +105,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
         // Stagger the sessions evenly across one period.
         let offset = period.mul_f64(index as f64 / plan.sessions as f64);
         let schedule = tokio::time::interval_at(started + offset, period);
-        let requests = Requests::new(plan, index, &parent);
+        let requests = Requests::new(plan, index);
         let (recorder, disturbance) = (recorder.clone(), disturbance.clone());
         tasks.spawn_local(drive_session(session, schedule, requests, recorder, disturbance));
     }

@@ -14,12 +14,8 @@ pub enum Workload {
     Set,
     /// Send one setData after every nine getData requests
     Mixed,
-    /// Create a znode and delete it again, which keeps the number of siblings constant
-    Turnover,
     /// Alternate getData and setData at a fixed rate, without waiting for replies
     Steady,
-    /// Write a znode that every session watches, and wait for all events
-    Watch,
     /// Create many znodes with multi requests
     Fill,
 }
@@ -50,7 +46,7 @@ pub struct Plan {
     /// Seconds to measure
     #[arg(long = "seconds", default_value = "3", value_parser = parse_seconds)]
     pub duration: Duration,
-    /// Number of znodes for `fill`, number of siblings for `turnover`, or the size of a burst
+    /// Number of znodes for `fill`, or the size of a burst
     #[arg(long, default_value_t = 0)]
     pub nodes: u64,
     /// Total requests per second for `steady`

@@ -15,7 +15,7 @@ use crate::plan::Plan;
 /// The measurements of one run. Server CPU time and memory are summed over all servers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Measurement {
-    /// The number of completed operations. The `watch` workload counts delivered events.
+    /// The number of completed operations.
     pub operations: u64,
     /// The duration of the measurement in seconds.
     pub seconds: f64,
@@ -28,8 +28,7 @@ pub struct Measurement {
     pub server_us: f64,
     /// The load generator's CPU time per operation, in microseconds.
     pub load_us: f64,
-    /// The latency of an operation. For the `watch` workload, this is the time from a write until
-    /// the last watcher receives its event.
+    /// The latency of an operation.
     pub latency: Latency,
     /// The servers' resident memory in bytes, before the run opened sessions or created znodes.
     pub resident_before: u64,
@@ -55,7 +54,7 @@ pub struct Latency {
 /// # Errors
 /// Returns an error if the process does not exist.
 #[cfg(target_os = "linux")]
-pub fn processor_time(pid: u32) -> Result<Duration> {
+fn processor_time(pid: u32) -> Result<Duration> {
     use nix::time::{clock_getcpuclockid, clock_gettime};
     use nix::unistd::Pid;
 
@@ -68,7 +67,7 @@ pub fn processor_time(pid: u32) -> Result<Duration> {
 /// # Errors
 /// Always returns an error.
 #[cfg(not(target_os = "linux"))]
-pub fn processor_time(pid: u32) -> Result<Duration> {
+fn processor_time(pid: u32) -> Result<Duration> {
     anyhow::bail!("cannot read the CPU time of process {pid}: the benchmarks need Linux")
 }
 
@@ -76,7 +75,7 @@ pub fn processor_time(pid: u32) -> Result<Duration> {
 ///
 /// # Errors
 /// Returns an error if the process does not exist.
-pub fn resident_bytes(pid: u32) -> Result<u64> {
+fn resident_bytes(pid: u32) -> Result<u64> {
     let path = format!("/proc/{pid}/status");
     let status = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
@@ -112,12 +111,8 @@ impl Stopwatch<'_> {
         Ok(Stopwatch { pids, server_cpu, own_cpu, started: Instant::now() })
     }
 
-    pub(crate) fn elapsed(&self) -> Duration {
-        self.started.elapsed()
-    }
-
     pub(crate) fn stop(self) -> Result<Usage> {
-        let (elapsed, end) = (self.elapsed(), Stopwatch::start(self.pids)?);
+        let (elapsed, end) = (self.started.elapsed(), Stopwatch::start(self.pids)?);
         let server_cpu = end.server_cpu - self.server_cpu;
         Ok(Usage { elapsed, server_cpu, own_cpu: end.own_cpu - self.own_cpu })
     }
@@ -218,10 +213,7 @@ impl Recorder {
 pub(crate) type Tasks<T = ()> = JoinSet<Result<T>>;
 
 /// Runs `work` to completion, but returns early if one of the tasks fails.
-pub(crate) async fn supervise<T>(
-    tasks: &mut Tasks,
-    work: impl Future<Output = Result<T>>,
-) -> Result<T> {
+async fn supervise<T>(tasks: &mut Tasks, work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::pin!(work);
     loop {
         tokio::select! {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use bytes::{Bytes, BytesMut};
 use pinfold_proto::records::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader};
-use pinfold_proto::{ErrorCode, FrameDecoder, OpCode, XID_NOTIFICATION, frame, jute};
+use pinfold_proto::{ErrorCode, FrameDecoder, OpCode, frame, jute};
 use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
@@ -33,7 +33,7 @@ thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A reply or a watch event.
+/// A reply of the server.
 pub(crate) struct Reply {
     pub(crate) xid: i32,
     pub(crate) error: ErrorCode,
@@ -153,7 +153,7 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the next complete reply or event in the input buffer, without reading the socket.
+    /// Returns the next complete reply in the input buffer, without reading the socket.
     pub(crate) fn try_receive(&mut self) -> Result<Option<Reply>> {
         let Some(frame) = DECODER.decode(&mut self.input)? else { return Ok(None) };
         let (header, rest) = jute::from_bytes_prefix::<ReplyHeader>(&frame)?;
@@ -163,7 +163,7 @@ impl Session {
         Ok(Some(Reply { xid: header.xid, error, body }))
     }
 
-    /// Waits for the next reply or event.
+    /// Waits for the next reply.
     pub(crate) async fn receive(&mut self) -> Result<Reply> {
         loop {
             match self.try_receive()? {
@@ -217,11 +217,6 @@ impl Session {
     pub(crate) async fn close(mut self) -> Result<()> {
         let xid = self.request_with(OpCode::CloseSession, |_| {});
         self.flush().await?;
-        loop {
-            let reply = self.receive().await?;
-            if reply.xid != XID_NOTIFICATION {
-                return reply.check(xid).context("cannot close the session");
-            }
-        }
+        self.receive().await?.check(xid).context("cannot close the session")
     }
 }

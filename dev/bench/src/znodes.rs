@@ -12,8 +12,6 @@ use crate::recorder::{Measurement, Recorder, Stopwatch, server_memory};
 use crate::session::Session;
 
 const ROOT: &str = "/load";
-/// The znode that all sessions watch in the `watch` workload.
-pub(crate) const WATCHED: &str = "/load/watched";
 /// The number of znodes that getData requests are spread across.
 const READ_TARGETS: usize = 1024;
 const CREATES_PER_MULTI: usize = 100;
@@ -34,11 +32,11 @@ fn child_path(parent: &str, index: u64) -> String {
     format!("{parent}/c{index}")
 }
 
-pub(crate) fn payload(plan: &Plan) -> Bytes {
+fn payload(plan: &Plan) -> Bytes {
     Bytes::from(vec![b'x'; plan.bytes])
 }
 
-pub(crate) fn create_request(path: String, data: Bytes, mode: CreateMode) -> CreateRequest {
+fn create_request(path: String, data: Bytes, mode: CreateMode) -> CreateRequest {
     CreateRequest { path, data: Some(data), acl: Acl::open_unsafe(), flags: mode.flags() }
 }
 
@@ -49,7 +47,7 @@ pub(crate) fn set_request(path: String, plan: &Plan) -> SetDataRequest {
 /// Opens a session, creates the plan's znodes if they are missing, and resets their data.
 pub(crate) async fn prepare(plan: &Plan) -> Result<Session> {
     let mut session = Session::open(&plan.servers, 0).await?;
-    let mut paths = vec![ROOT.to_owned(), WATCHED.to_owned()];
+    let mut paths = vec![ROOT.to_owned()];
     paths.extend((0..READ_TARGETS).map(read_path));
     paths.extend((0..plan.sessions).map(write_path));
     for batch in paths.chunks(64) {

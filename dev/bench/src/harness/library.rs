@@ -17,8 +17,6 @@ const BULLMQ: &[&str] = &["bullmq@6.9.0", "ioredis@6.2.0"];
 const GRAPHILE_WORKER: &[&str] = &["graphile-worker@0.17.3", PG];
 /// The npm package of PostgreSQL's driver.
 const PG: &str = "pg@8.23.1";
-/// The commit of [`Library::ReleasedNodeTasks`].
-const RELEASE: &str = "4478510d";
 
 /// A task queue and the way in which its worker runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,9 +31,6 @@ pub(super) enum Library {
     BullMqFleet(u32),
     /// `NodeOutbox`, whose jobs have a key.
     KeyedOutbox,
-    /// `NodeTasks` with an unoptimised build of the last release that recorded every start before
-    /// it ran the task.
-    ReleasedNodeTasks,
     /// The relay of an outbox in PostgreSQL, inside `app.worker()`.
     NodeOutbox,
     /// `NodeTasks` with a worker that is already running, beside this many jobs of a paused task.
@@ -68,7 +63,6 @@ impl Library {
             Library::BesidePaused(_) => "Pinfold, Node, paused jobs",
             Library::NodeWork => "Pinfold, Node, pinfold work",
             Library::NodeWorkWithOptions => "Pinfold, key and time limit",
-            Library::ReleasedNodeTasks => "Release 4478510d",
             Library::NodeOutbox | Library::KeyedOutbox => "Pinfold, Node, outbox",
             Library::CTasks => "Pinfold, C, App",
             Library::PythonTasks => "Pinfold, Python, pinfold work",
@@ -112,9 +106,6 @@ impl Library {
             Library::BullMqFleet(workers) => with(Library::BullMq, "FLEET_WORKERS", workers)?,
             Library::KeyedOutbox => with(Library::NodeOutbox, "JOB_OPTIONS", 1)?,
             Library::BesidePaused(jobs) => with(Library::NodeTasks, "PAUSED_JOBS", jobs)?,
-            Library::ReleasedNodeTasks => {
-                node_script(node::released_modules(RELEASE)?, "tasks_pinfold.mjs")
-            }
             Library::NodeOutbox => {
                 let modules = [our_node()?, third_party::node_modules("bench-pg", &[PG])?];
                 node_script(std::env::join_paths(modules)?.into(), "outbox_pinfold.mjs")

@@ -237,7 +237,7 @@ pub(super) const ROWS: &[Row] = &[
         round_trip: Duration::from_millis(30),
         window: 2,
         nodes: 200,
-        targets: &[(Client(ReleasedNodeTasks), Throughput, AtLeast(3.0))],
+        targets: &[(OneServer, Throughput, Any)],
         ..Row::QUEUE
     },
     Row {

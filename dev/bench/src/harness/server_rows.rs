@@ -45,7 +45,7 @@ impl Harness<'_> {
     }
 
     /// Returns a command that runs the load generator against the cluster's running members.
-    pub(super) fn load_command(
+    fn load_command(
         &self,
         cluster: &Cluster,
         row: &Row,
@@ -81,12 +81,6 @@ impl Harness<'_> {
         }
         let mut load = self.load_command(cluster, row, workload, 0.0, JVM_WARMUP_SECONDS);
         run_load(&mut load).map(drop).context("cannot warm up Apache ZooKeeper")
-    }
-
-    /// Creates the given number of znodes with 100 bytes of data each.
-    pub(super) fn fill(&self, cluster: &Cluster, nodes: u64) -> Result<Measurement> {
-        let row = Row { nodes, bytes: 100, ..Row::DEFAULT };
-        run_load(&mut self.load_command(cluster, &row, Workload::Fill, 0.0, 1.0))
     }
 
     pub(super) fn measure_load(&self, row: &Row, workload: Workload) -> Result<Vec<Series>> {
@@ -141,7 +135,7 @@ impl Series {
 }
 
 /// Runs a program that prints [`Measurement`] as JSON, and returns the parsed output.
-pub(super) fn run_load(command: &mut Command) -> Result<Measurement> {
+fn run_load(command: &mut Command) -> Result<Measurement> {
     let output = step::output(command)?;
     let measured: Measurement =
         serde_json::from_str(&output).context("invalid load generator output")?;

@@ -3,7 +3,7 @@
 //! Cargo builds the native module directly, so the module shares its target directory and flags
 //! with the rest of the workspace. It is then copied to `node/native` under the platform's name.
 
-use crate::build::release::{Release, run_cargo};
+use crate::build::release::Release;
 use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::files;
@@ -79,24 +79,6 @@ pub fn prepare_optimised() -> Result<()> {
 /// Returns the `node_modules` directory into which [`prepare`] links the package.
 pub fn modules() -> PathBuf {
     workspace::root().join("examples/node_modules")
-}
-
-/// Returns a cached `node_modules` directory with an unoptimised build of a released package.
-pub fn released_modules(commit: &str) -> Result<PathBuf> {
-    step::require(TOOLS)?;
-    let entry = cache::get_or_create(&format!("node-{commit}"), commit, |dir| {
-        eprintln!("building the Node package of {commit}; this takes a few minutes");
-        let (release, to) = (Release::extract(commit)?, dir.join("node_modules/pinfold"));
-        let mut cargo = workspace::cargo(&["build", "-p", "pinfold-node"]);
-        let built = run_cargo(&release.path(""), &mut cargo)?;
-        let library = built.join(&format!("release/{DLL_PREFIX}pinfold_node{DLL_SUFFIX}"));
-        files::copy(&library, &to.join("native").join(module_name(Target::HOST)))?;
-        files::copy(&release.path("node/package.json"), &to.join("package.json"))?;
-        files::symlink(&package().join("node_modules"), &release.path("node/node_modules"))?;
-        let project = release.path("node/tsconfig.json");
-        step::run(tsc(&project.to_string_lossy())?.arg("--outDir").arg(to.join("dist")))
-    })?;
-    Ok(entry.join("node_modules"))
 }
 
 /// Replaces the package in the sources of `release` with the current build, and keeps its tests.

@@ -167,13 +167,6 @@ pub fn release_for_benchmarks(extra: &[&str]) -> Result<PathBuf> {
     build_release(release(&PYTHON_BENCHMARK_PACKAGES).arg("--lib").envs(unset))
 }
 
-/// Builds `pinfold-crowd`, which runs a server with many clients, with the optimisations of the
-/// published packages. Returns the output directory.
-pub fn release_crowd() -> Result<PathBuf> {
-    let mut command = release(&["pinfold-sim"]);
-    build_release(command.args(["--bin", "pinfold-crowd"]).envs(LINK_TIME_OPTIMISATION))
-}
-
 /// Builds the `pinfold` program in the release profile and returns its path.
 pub fn release_server() -> Result<PathBuf> {
     Ok(release_packages(&["pinfold"])?.join("pinfold"))
