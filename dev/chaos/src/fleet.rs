@@ -1,6 +1,7 @@
 //! `cargo x chaos fleet`: runs jobs on `pinfold work` while workers and servers fail.
 //!
-//! The `operator` submits, cancels, retries and purges a random mix of jobs. Meanwhile the three
+//! A seed begins with a calm phase, in which jobs must start beside handlers that compute. Then the
+//! `operator` submits, cancels, retries and purges a random mix of jobs. Meanwhile the three
 //! servers and one `worker` in each language suffer faults independently. The handlers and the
 //! harness append what they do to one `ledger`, and the `judge` reads nothing else.
 //!
@@ -13,6 +14,7 @@ mod judge;
 mod ledger;
 mod operator;
 mod rotation;
+mod supervisor;
 mod worker;
 
 use crate::cluster::{Cluster, Config};
@@ -43,8 +45,9 @@ const SERVER_FAULTS: [Fault; 5] =
 ///
 /// Workers and servers are killed, frozen, cut off and redeployed while an operator cancels,
 /// retries, pauses and purges jobs. No handlers may overlap against a job's options, no finished
-/// work may be repeated without a cause, and no job may be lost. If a seed fails, prints the lines
-/// of the handlers' ledger that prove it, keeps all logs, and exits with status 1.
+/// work may be repeated without a cause, and no job may be lost, fail because of a deployment or
+/// keep waiting beside a free slot. If a seed fails, prints the lines of the handlers' ledger that
+/// prove it, keeps all logs, and exits with status 1.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Run the seeds from A up to, but not including, B
@@ -106,14 +109,19 @@ async fn run_seed(
     let (mut python, mut node, mut c) = (start(0)?, start(1)?, start(2)?);
     let mut operator = Operator::connect(&cluster, &ledger, random.fork()).await?;
     operator.wait_for_workers(&LANGUAGES).await?;
+    tokio::select! {
+        finished = operator.run_calm_phase() => finished?,
+        Err(error) = async { try_join!(python.watch(), node.watch(), c.watch()) } => Err(error)?,
+    }
 
+    let canaries = operator.submit_canaries(&LANGUAGES).await?;
     let end = Instant::now() + duration;
     try_join!(
         operator.work_until(end),
         break_servers_until(end, &mut cluster, &ledger, &mut random),
-        python.suffer_until(end),
-        node.suffer_until(end),
-        c.suffer_until(end),
+        python.suffer_until(end, canaries[0].as_str()),
+        node.suffer_until(end, canaries[1].as_str()),
+        c.suffer_until(end, canaries[2].as_str()),
     )?;
 
     // The handlers skip their remaining ticks once this file exists.

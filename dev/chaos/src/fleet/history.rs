@@ -11,8 +11,12 @@
 //! | `submitted JOB TERM...` | operator | A submit has created the job. |
 //! | `call cancel`, `retry` or `purge JOB` | operator | It makes this call next. |
 //! | `reply yes`, `no` or `unknown` | operator | Whether its last call has taken effect. |
-//! | `outcome JOB STATE` | operator | The job's state at the end. |
-//! | `kill`, `freeze` or `stop WORKER` | harness | It sends SIGKILL, SIGSTOP or SIGTERM next. |
+//! | `outcome JOB STATE [WORKER]` | operator | The job's final state, and its last worker. |
+//! | `calm begins` or `ends` | operator | No fault is injected, and every job can share a child. |
+//! | `worker WORKER LANGUAGE PROCESSES CONCURRENCY` | harness | It starts the worker next. |
+//! | `stop WORKER TEXT` | harness | It asks the worker to stop next, in the way of `TEXT`. |
+//! | `grace WORKER LINE` | harness | The grace period must have lasted at least until `LINE`. |
+//! | `kill` or `freeze WORKER` | harness | It sends SIGKILL or SIGSTOP next. |
 //! | `thaw WORKER` | harness | It has sent SIGCONT. |
 //! | `exit WORKER STATUS` | harness | The stopped worker has exited. |
 //! | `lapse WORKER LINE` | harness | The worker has lost touch with the servers since `LINE`. |
@@ -21,7 +25,7 @@
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 /// The number of a line in the ledger, starting at 1.
 pub(super) type Line = usize;
@@ -38,17 +42,24 @@ pub(super) struct Terms {
     pub(super) is_long: bool,
     /// The term `on-failure`.
     pub(super) has_on_failure: bool,
+    /// The term `needs:LANGUAGE`.
+    pub(super) language: Option<String>,
+    /// The term `step:MILLISECONDS`: each tick blocks the handler's thread for this long.
+    pub(super) step_ms: Option<u32>,
 }
 
 impl Terms {
     fn parse(words: &[&str]) -> Result<Terms> {
         let groups = words.iter().filter_map(|word| word.split_once('='));
         let groups = groups.map(|(name, size)| Ok((name.to_owned(), size.parse()?)));
+        let value = |prefix| words.iter().find_map(|word| word.strip_prefix(prefix));
         Ok(Terms {
             groups: groups.collect::<Result<_>>()?,
             has_time_limit: words.contains(&"time-limit"),
             is_long: words.contains(&"long"),
             has_on_failure: words.contains(&"on-failure"),
+            language: value("needs:").map(str::to_owned),
+            step_ms: value("step:").map(str::parse).transpose()?,
         })
     }
 }
@@ -105,7 +116,19 @@ pub(super) struct Call {
 pub(super) struct Job {
     pub(super) terms: Terms,
     pub(super) alerts: Vec<Line>,
+    pub(super) submitted_at: Option<Line>,
     pub(super) outcome: Option<String>,
+    /// The worker on which the job has ended.
+    pub(super) last_worker: Option<String>,
+}
+
+/// The options of one `pinfold work`.
+#[derive(Clone, Debug)]
+pub(super) struct WorkerOptions {
+    pub(super) language: String,
+    pub(super) processes: usize,
+    /// The slots of all children together.
+    pub(super) slots: usize,
 }
 
 /// The events of a ledger.
@@ -116,8 +139,13 @@ pub(super) struct History {
     /// The runs, in the order of their starts.
     pub(super) runs: Vec<Run>,
     pub(super) calls: Vec<Call>,
-    /// The line at which each redeployed worker received SIGTERM.
+    pub(super) workers: BTreeMap<String, WorkerOptions>,
+    /// The phase in which the harness injects no fault.
+    pub(super) calm: Range<Line>,
+    /// The line at which each redeployed worker was asked to stop.
     pub(super) stops: BTreeMap<String, Line>,
+    /// The last line that was certainly within the grace period of each such worker.
+    pub(super) graces: BTreeMap<String, Line>,
     /// The spans in which a worker may have lost its jobs, or may have failed to store a result.
     pub(super) outages: Vec<(String, RangeInclusive<Line>)>,
 }
@@ -153,14 +181,38 @@ impl History {
                 run.end = end.first().map(|end| (*end).to_owned());
             }
             ["alert", _, job] => self.job(job).alerts.push(line),
-            ["submitted", job, ref terms @ ..] => self.job(job).terms = Terms::parse(terms)?,
-            ["outcome", job, state] => self.job(job).outcome = Some(state.to_owned()),
+            ["submitted", job, ref terms @ ..] => {
+                let job = self.job(job);
+                job.terms = Terms::parse(terms)?;
+                job.submitted_at = Some(line);
+            }
+            ["outcome", job, state, ref worker @ ..] => {
+                let job = self.job(job);
+                job.outcome = Some(state.to_owned());
+                job.last_worker = worker.first().map(|worker| (*worker).to_owned());
+            }
             ["call", action, job] => {
                 let (action, job) = (action.to_owned(), job.to_owned());
                 self.calls.push(Call { line, action, job, is_acknowledged: false });
             }
             ["reply", "yes"] => self.calls.last_mut().context("no call")?.is_acknowledged = true,
             ["reply", "no"] => drop(self.calls.pop()),
+            ["reply", "unknown"] | ["note", ..] => {}
+            ["calm", "begins"] => self.calm = line..Line::MAX,
+            ["calm", "ends"] => self.calm.end = line,
+            _ => self.parse_worker_event(line, words)?,
+        }
+        Ok(())
+    }
+
+    fn parse_worker_event(&mut self, line: Line, words: &[&str]) -> Result<()> {
+        match *words {
+            ["worker", worker, language, processes, concurrency] => {
+                let processes: usize = processes.parse()?;
+                let slots = processes * concurrency.parse::<usize>()?;
+                let options = WorkerOptions { language: language.to_owned(), processes, slots };
+                self.workers.insert(worker.to_owned(), options);
+            }
             ["kill" | "freeze", worker] => self.outages.push((worker.to_owned(), line..=Line::MAX)),
             ["thaw", worker] => {
                 let freeze = self.outages.iter_mut().rfind(|(name, _)| name == worker);
@@ -170,9 +222,10 @@ impl History {
             ["lapse", worker, since] => {
                 self.outages.push((worker.to_owned(), since.parse()?..=line));
             }
-            ["stop", worker] => drop(self.stops.insert(worker.to_owned(), line)),
+            ["stop", worker, ..] => drop(self.stops.insert(worker.to_owned(), line)),
+            ["grace", worker, until] => drop(self.graces.insert(worker.to_owned(), until.parse()?)),
             // Status 0 promises that all outcomes are stored.
-            ["exit", _, "0"] | ["reply", "unknown"] | ["note", ..] => {}
+            ["exit", _, "0"] => {}
             ["exit", worker, _] => {
                 let stop = *self.stops.get(worker).context("no stop")?;
                 self.outages.push((worker.to_owned(), stop..=Line::MAX));
@@ -192,6 +245,10 @@ impl History {
 
     pub(super) fn runs_of(&self, job: &str) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(move |run| run.job == job)
+    }
+
+    pub(super) fn has_started(&self, job: &str) -> bool {
+        self.runs_of(job).next().is_some()
     }
 
     /// Counts the calls of `action` on `job` that may have taken effect before `line`.

@@ -1,15 +1,59 @@
 //! Draws the options and the behaviour of a job.
 //!
-//! The handlers in `programs/fleet.*` take the arguments `terms`, `ticks`, `cleanup` and
-//! `failures`. A handler copies `terms` into its `start` line, and then sleeps for `ticks` ticks of
-//! 50 ms and writes a line after each. If it is cancelled, it stops after `cleanup` more ticks. If
-//! `cleanup` is 0, it never looks. The first `failures` attempts end with an error.
+//! The handlers in `programs/fleet.*` take two arguments: the job's terms, which they copy into
+//! their `start` line, and a [`Script`].
 
+use super::judge::max_steps_to_start;
 use bytes::Bytes;
 use fastrand::Rng;
 use pinfold_recipes::{KeyLimit, KeyUntil, TaskOptions};
+use serde::Serialize;
 use serde_json::json;
+use std::ops::RangeInclusive;
 use std::time::Duration;
+
+/// The duration of a tick for which a handler sleeps.
+const TICK_MS: u32 = 50;
+/// The possible durations of a tick for which a handler blocks.
+const STEP_MS: RangeInclusive<u32> = 100..=1_500;
+
+/// The behaviour of a handler.
+#[derive(Default, Serialize)]
+struct Script {
+    /// The number of ticks, each of which ends with a line in the ledger.
+    ticks: u32,
+    /// If this is not 0, each tick is a *step* that blocks the thread or the event loop for this
+    /// long, as a computation would. An async handler yields once between two steps.
+    step_ms: u32,
+    /// Whether a subprocess takes each step and writes its line. A subprocess that survives its
+    /// handler therefore counts as an overlap.
+    spawns: bool,
+    /// Whether the handler prints a line after each tick.
+    prints: bool,
+    /// The number of further ticks after a cancellation. If it is 0, the handler never looks.
+    cleanup: u32,
+    /// The number of attempts that end with an error.
+    failures: u32,
+}
+
+impl Script {
+    /// Draws a script that takes about as long as `ticks` sleeping ticks.
+    fn draw(random: &mut Rng, ticks: u32) -> Script {
+        let mut script = Script {
+            ticks,
+            prints: random.bool(),
+            cleanup: [0, 0, 1, 8][random.usize(..4)],
+            failures: if random.u8(..8) == 0 { random.u32(1..=2) } else { 0 },
+            ..Script::default()
+        };
+        if random.u8(..8) == 0 {
+            script.step_ms = random.u32(STEP_MS);
+            script.ticks = (ticks * TICK_MS).div_ceil(script.step_ms);
+            script.spawns = random.bool();
+        }
+        script
+    }
+}
 
 /// A job that is ready to be submitted or scheduled.
 pub(super) struct NewJob {
@@ -22,13 +66,30 @@ pub(super) struct NewJob {
 impl NewJob {
     /// Returns a job that succeeds at once, on a worker that has the ability `language`.
     pub(super) fn probe(language: &str) -> NewJob {
-        let options = TaskOptions::new().name("shared").needs([language]);
-        NewJob::new(options, &[], [0, 0, 0])
+        NewJob::routed(language, TaskOptions::new().name("shared"), Script::default())
     }
 
     /// Returns a job that succeeds after two ticks, on a worker that has the ability `language`.
     pub(super) fn brief(language: &str) -> NewJob {
-        NewJob::new(TaskOptions::new().name("shared").needs([language]), &[], [2, 0, 0])
+        let script = Script { ticks: 2, ..Script::default() };
+        NewJob::routed(language, TaskOptions::new().name("shared"), script)
+    }
+
+    /// Draws a job that computes in a shared child for longer than another job may wait beside it.
+    pub(super) fn computing(random: &mut Rng, language: &str) -> NewJob {
+        let step_ms = random.u32(STEP_MS);
+        let ticks = max_steps_to_start(step_ms) * 3 / 2;
+        let script = Script { ticks, step_ms, cleanup: 1, ..Script::default() };
+        NewJob::routed(language, TaskOptions::new().name("shared"), script)
+    }
+
+    /// Draws a job that shows any harm from a deployment. It has one attempt and a child to itself,
+    /// prints, and notices a cancellation at once. It may or may not outlast the grace period.
+    pub(super) fn canary(random: &mut Rng, language: &str) -> NewJob {
+        let name = if random.bool() { "exclusive" } else { "shared" };
+        let ticks = random.u32(15..40);
+        let script = Script { ticks, prints: true, cleanup: 1, ..Script::default() };
+        NewJob::routed(language, TaskOptions::new().name(name).max_attempts(1), script)
     }
 
     /// Draws a job. `schedule` names the schedule with `skip_overlap` that submits it, if any.
@@ -69,14 +130,19 @@ impl NewJob {
             let alert = TaskOptions::new().max_attempts(100);
             options = options.on_failure("alert").on_failure_options(alert);
         }
-        let cleanup = [0, 0, 1, 8][random.usize(..4)];
-        let failures = if random.u8(..8) == 0 { random.u32(1..=2) } else { 0 };
-        NewJob::new(options, &terms, [ticks, cleanup, failures])
+        NewJob::new(options, terms, Script::draw(random, ticks))
     }
 
-    fn new(options: TaskOptions, terms: &[String], [ticks, cleanup, failures]: [u32; 3]) -> NewJob {
+    fn routed(language: &str, options: TaskOptions, script: Script) -> NewJob {
+        NewJob::new(options.needs([language]), vec![format!("needs:{language}")], script)
+    }
+
+    fn new(options: TaskOptions, mut terms: Vec<String>, script: Script) -> NewJob {
+        if script.step_ms > 0 {
+            terms.push(format!("step:{}", script.step_ms));
+        }
         let terms = terms.join(" ");
-        let payload = json!({ "args": [terms, ticks, cleanup, failures] }).to_string().into();
+        let payload = json!({ "args": [terms, script] }).to_string().into();
         NewJob { payload, options, terms }
     }
 }

@@ -1,7 +1,7 @@
 //! Checks a ledger against the promises of docs/jobs.
 //!
-//! Every rule compares the order of lines and never a duration, so a slow machine causes no
-//! violation. It can cause timeouts and outages, but the ledger records those.
+//! Every rule compares the order or the number of lines and reads no clock, so a slow machine
+//! causes no violation. It can cause timeouts and outages, but the ledger records those.
 
 #[cfg(test)]
 mod tests;
@@ -11,6 +11,16 @@ use super::history::{History, Line, Run};
 /// A process that has written this many more lines of one run has had its chance to pass an earlier
 /// result to its supervisor.
 const LINES_TO_REPORT: usize = 10;
+
+/// Returns how many steps of `step_ms` a handler may take while a job waits beside a free slot.
+///
+/// An event loop needs a few turns to start a job. Short steps must also add up to much more than
+/// the longest session timeout, so that a stall of the servers shows as an outage first.
+pub(super) fn max_steps_to_start(step_ms: u32) -> u32 {
+    const MIN_STEPS: u32 = 20;
+    const MIN_TOTAL_MS: u32 = 20_000;
+    MIN_STEPS.max(MIN_TOTAL_MS / step_ms)
+}
 
 /// A broken promise.
 #[derive(Debug)]
@@ -51,9 +61,9 @@ impl Violation {
 
 /// Returns the promises that `history` breaks.
 pub(super) fn judge(history: &History) -> Vec<Violation> {
-    let run_rules = [check_overlap, check_groups, check_repeat, check_single_attempt];
+    let run_rules = [check_overlap, check_groups, check_repeat, check_single_attempt, check_grace];
     let runs = history.runs.iter().flat_map(|run| run_rules.map(|rule| rule(history, run)));
-    let job_rules = [check_outcome, check_alerts];
+    let job_rules = [check_outcome, check_alerts, check_progress, check_deployment];
     let jobs = history.jobs.keys().flat_map(|job| job_rules.map(|rule| rule(history, job)));
     runs.chain(jobs).flatten().collect()
 }
@@ -119,6 +129,87 @@ fn check_single_attempt(history: &History, run: &Run) -> Option<Violation> {
         run.max_attempts == 1 && earlier.count() > history.count_calls("retry", job, start);
     let summary = format!("{job} has one attempt, but starts again at line {start}");
     is_extra.then(|| Violation::new(summary, job))
+}
+
+/// In the calm phase, a job without limits starts soon if a worker that may run it has a free slot.
+/// The wait is measured in the steps of a handler on that worker.
+fn check_progress(history: &History, job: &str) -> Option<Violation> {
+    let record = &history.jobs[job];
+    let submitted_at = record.submitted_at?;
+    if !history.calm.contains(&submitted_at) || !record.terms.groups.is_empty() {
+        return None;
+    }
+
+    // An outage of any worker ends the calm, because that worker may be the master.
+    let outages = history.outages.iter().map(|(_, span)| *span.start());
+    let starts = history.runs_of(job).map(Run::first);
+    let wait = submitted_at..outages.chain(starts).fold(history.calm.end, Line::min);
+
+    history.runs.iter().find_map(|run| {
+        let max_steps = max_steps_to_start(history.terms(run).step_ms?) as usize;
+        let worker = &run.worker;
+        let options = &history.workers[worker];
+        if record.terms.language.as_ref().is_some_and(|needed| *needed != options.language) {
+            return None;
+        }
+
+        let has_free_slot = |line: Line| {
+            let is_busy = |other: &&Run| other.worker == *worker && other.is_running_at(line);
+            history.runs.iter().filter(is_busy).count() < options.slots
+        };
+        let steps = run.lines.iter().filter(|line| wait.contains(line) && has_free_slot(**line));
+        let steps = steps.count();
+        (steps > max_steps).then(|| Violation {
+            summary: format!("{job} waits for {steps} steps although {worker} has a free slot"),
+            jobs: vec![job.to_owned(), run.job.clone()],
+        })
+    })
+}
+
+/// Returns `true` if something other than a deployment may have stopped `run`: an outage, or a job
+/// in its child that has a time limit, blocks the child or is the subject of an operator's call.
+fn may_be_disturbed(history: &History, run: &Run) -> bool {
+    let shares_child = |other: &&Run| {
+        other.process == run.process && (other.end.is_none() || other.last() > run.first())
+    };
+    let may_end_child = |other: &Run| {
+        let terms = history.terms(other);
+        terms.has_time_limit
+            || terms.step_ms.is_some()
+            || history.calls.iter().any(|call| call.job == other.job)
+    };
+    history.has_outage(run, Line::MAX)
+        || history.runs.iter().filter(shares_child).any(may_end_child)
+}
+
+/// One request to stop gives the running handlers their grace period, however it arrives.
+fn check_grace(history: &History, run: &Run) -> Option<Violation> {
+    let Run { job, worker, .. } = run;
+    let grace = *history.stops.get(worker)?..=*history.graces.get(worker)?;
+    let stopped_by = match run.end.as_deref() {
+        Some("stopped") => run.last(),
+        Some(_) => return None,
+        // Only the job's next run shows that a handler was killed.
+        None => history.runs_of(job).map(Run::first).find(|start| *start > run.last())?,
+    };
+    let is_early = grace.contains(&stopped_by) && !may_be_disturbed(history, run);
+    let summary = format!("{job} is stopped by line {stopped_by}, in the grace period of {worker}");
+    is_early.then(|| Violation::new(summary, job))
+}
+
+/// A deployment costs no job: a last attempt on a stopped worker fails only for its own reasons.
+///
+/// Earlier attempts are not checked, because another worker's crash can use one without a line.
+fn check_deployment(history: &History, job: &str) -> Option<Violation> {
+    let record = &history.jobs[job];
+    let run = history.runs_of(job).last()?;
+    let worker = &run.worker;
+    let is_lost = history.stops.contains_key(worker)
+        && record.outcome.as_deref() == Some("failed")
+        && record.last_worker.as_ref() == Some(worker)
+        && run.end.as_deref() != Some("failed")
+        && !may_be_disturbed(history, run);
+    is_lost.then(|| Violation::new(format!("{job} fails in the deployment of {worker}"), job))
 }
 
 /// Every job ends, in a state that agrees with its runs and with the operator's last call.

@@ -3,6 +3,7 @@
 //! The operator makes one call at a time and never abandons one, so its calls take effect in the
 //! order of their lines.
 
+use super::history::History;
 use super::job::NewJob;
 use super::ledger::Ledger;
 use crate::cluster::Cluster;
@@ -20,6 +21,10 @@ use tokio::time::{sleep, timeout};
 const ROOT: &str = "/fleet";
 const SCHEDULES: [&str; 2] = ["a", "b"];
 const SCHEDULE_INTERVAL: Duration = Duration::from_millis(500);
+/// The number of short jobs that each worker must start in the calm phase.
+const SHORT_JOBS: usize = 3;
+/// Maximum time for each wait of the calm phase. The judge's bound on progress is much lower.
+const CALM_TIMEOUT: Duration = Duration::from_secs(180);
 /// Maximum time for the remaining jobs to end, once no fault is left and no handler sleeps.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -51,6 +56,51 @@ impl<'a> Operator<'a> {
             ensure!(cause.is_none(), "the first job of the {language} worker failed: {result:?}");
         }
         Ok(())
+    }
+
+    /// Keeps the children of every worker computing until short jobs have started beside them.
+    pub(super) async fn run_calm_phase(&mut self) -> Result<()> {
+        self.ledger.write("calm begins")?;
+        let workers = Vec::from_iter(self.ledger.read()?.workers.values().cloned());
+        let mut computing = Vec::new();
+        for worker in &workers {
+            let job = NewJob::computing(&mut self.random, &worker.language);
+            // Every child gets such a job, unless that would leave no slot free.
+            for _ in 0..worker.processes.min(worker.slots - 1) {
+                computing.push(self.submit_new(&job).await?);
+            }
+        }
+        let have_started = |history: &History, jobs: &[TaskId]| {
+            jobs.iter().all(|job| history.has_started(job.as_str()))
+        };
+        let started = self.wait_until(|history| have_started(history, &computing)).await;
+        started.context("an idle worker does not start its job")?;
+
+        let mut short = Vec::new();
+        for worker in &workers {
+            for _ in 0..SHORT_JOBS {
+                short.push(self.submit_new(&NewJob::probe(&worker.language)).await?);
+            }
+        }
+        // If these jobs wait for the computing ones to end, the judge reports them.
+        let started = self.wait_until(|history| have_started(history, &short)).await;
+        started.context("a busy worker does not start its jobs")?;
+
+        self.ledger.write("calm ends")?;
+        for job in &computing {
+            self.call("cancel", job, self.queue.cancel(job, "chaos")).await?;
+        }
+        Ok(())
+    }
+
+    /// Submits a [`NewJob::canary`] for each language.
+    pub(super) async fn submit_canaries(&mut self, languages: &[&str]) -> Result<Vec<TaskId>> {
+        let mut canaries = Vec::new();
+        for language in languages {
+            let job = NewJob::canary(&mut self.random, language);
+            canaries.push(self.submit_new(&job).await?);
+        }
+        Ok(canaries)
     }
 
     /// Adds the schedules, and then takes random actions until `end`.
@@ -92,7 +142,8 @@ impl<'a> Operator<'a> {
         for job in jobs {
             let job = parse_id(&job)?;
             let status = repeat(async || self.queue.status(&job).await).await?;
-            self.ledger.write(&format!("outcome {job} {}", describe(status)))?;
+            let worker = status.as_ref().map(|status| status.worker.clone()).unwrap_or_default();
+            self.ledger.write(&format!("outcome {job} {} {worker}", describe(status)))?;
         }
         Ok(())
     }
@@ -101,6 +152,23 @@ impl<'a> Operator<'a> {
         Schedules::new(self.client.living(), ROOT)
     }
 
+    async fn wait_until(&self, is_reached: impl Fn(&History) -> bool) -> Result<()> {
+        let deadline = Instant::now() + CALM_TIMEOUT;
+        while !is_reached(&*self.ledger.read()?) {
+            ensure!(Instant::now() < deadline, "timed out after {CALM_TIMEOUT:?}");
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Submits a job without a key while the servers have no fault.
+    async fn submit_new(&self, job: &NewJob) -> Result<TaskId> {
+        let id = self.queue.submit_with(job.payload.clone(), job.options.clone()).await?;
+        self.ledger.write(&format!("submitted {id} {}", job.terms))?;
+        Ok(id)
+    }
+
+    /// Submits a job whose key may be taken, and tolerates a failure.
     async fn submit(&self, NewJob { payload, options, terms }: NewJob) -> Result<()> {
         match self.queue.find_or_submit(vec![(payload, options)]).await.as_deref() {
             Ok([job]) if !job.existed => {
@@ -170,7 +238,7 @@ fn parse_id(job: &str) -> Result<TaskId> {
     TaskId::parse(job).with_context(|| format!("invalid job ID {job:?} in the ledger"))
 }
 
-/// Returns the last word of a job's `outcome` line.
+/// Returns the state in a job's `outcome` line.
 fn describe(status: Option<TaskStatus>) -> &'static str {
     match status.map(|status| (status.state(), status.setback)) {
         None => "missing",

@@ -4,7 +4,7 @@
 use super::LANGUAGES;
 use super::job::NewJob;
 use super::ledger::Ledger;
-use super::worker::work_command;
+use super::supervisor::work_command;
 use crate::cluster::{Cluster, Config};
 use crate::harness::SERVING_TIMEOUT;
 use anyhow::{Context, Result, ensure};
@@ -145,7 +145,7 @@ fn start_worker(
 ) -> Result<ServerProcess> {
     let name = program.language;
     let mut command = work_command(pinfold, program, dir, name);
-    command.args(["--hosts", hosts, "--session-timeout=30s"]);
+    command.args(["--hosts", hosts, "--processes=2", "--session-timeout=30s"]);
     command.env("PINFOLD_TLS_CA", "servers-ca.pem");
     command.env("PINFOLD_TLS_CERT", format!("{name}.crt"));
     command.env("PINFOLD_TLS_KEY", format!("{name}.key"));

@@ -118,6 +118,71 @@ fn on_failure_runs_after_the_handler() {
     assert_rejected(&format!("{start}; outcome j failed"), "never runs");
 }
 
+/// Returns a ledger in which `k` takes `steps` steps of a second on a worker with two slots, after
+/// `events` have submitted `j`.
+fn computation(events: &str, steps: usize) -> String {
+    let steps = "tick a/1 k 1;".repeat(steps);
+    format!("worker a node 1 2; calm begins; start a/1 k 1 1 3 step:1000; {events}; {steps}")
+}
+
+#[test]
+fn job_starts_within_a_number_of_steps() {
+    assert_accepted(&computation("submitted j", 20));
+    assert_accepted(&computation("submitted j; start a/1 j 2 1 3; end a/1 j 2 done", 30));
+    let late = computation("submitted j needs:node", 21);
+    assert_rejected(&late, "waits for 21 steps");
+    assert_rejected(&format!("{late} start a/1 j 2 1 3; calm ends; kill a"), "waits for 21 steps");
+}
+
+#[test]
+fn job_may_wait_for_more_steps_if_they_are_short() {
+    let ledger = |steps| computation("submitted j", steps).replace("step:1000", "step:100");
+    assert_accepted(&ledger(200));
+    assert_rejected(&ledger(201), "free slot");
+}
+
+#[test]
+fn job_may_wait_for_its_limit_its_worker_or_a_slot() {
+    assert_accepted(&computation("submitted j limit=1", 30));
+    assert_accepted(&computation("submitted j needs:python", 30));
+    let beside = |process| {
+        let ledger = computation(&format!("start {process} l 2 1 3; submitted j"), 30);
+        format!("{ledger} end {process} l 2 done")
+    };
+    assert_accepted(&beside("a/1"));
+    assert_rejected(&beside("b/1"), "free slot");
+}
+
+#[test]
+fn job_may_wait_after_the_calm_phase_or_any_outage() {
+    for events in ["calm ends; submitted j", "submitted j; calm ends", "submitted j; lapse b 3"] {
+        assert_accepted(&computation(events, 30));
+    }
+}
+
+#[test]
+fn handler_is_neither_cancelled_nor_killed_in_the_grace_period() {
+    let ledger = |event, line| format!("start a/1 j 1 1 1; stop a; {event}; grace a {line}");
+    assert_accepted(&ledger("end a/1 j 1 done", 3));
+    for event in ["end a/1 j 1 stopped", "start b/1 j 2 1 1"] {
+        assert_accepted(&ledger(event, 2));
+        assert_rejected(&ledger(event, 3), "grace period");
+        assert_accepted(&format!("call cancel j; reply yes; {}", ledger(event, 5)));
+    }
+}
+
+#[test]
+fn deployment_alone_fails_no_job() {
+    let ledger = |events| format!("start a/1 j 1 1 1; stop a; {events}; outcome j failed a");
+    for events in ["exit a 0", "end a/1 j 1 stopped", "kill b", "start a/2 k 2 1 3 time-limit"] {
+        assert_rejected(&ledger(events), "fails in the deployment");
+    }
+    for events in ["end a/1 j 1 failed", "exit a 75", "lapse a 1", "start a/1 k 2 1 3 time-limit"] {
+        assert_accepted(&ledger(events));
+    }
+    assert_accepted("start a/1 j 1 1 1; stop a; kill b; outcome j failed b");
+}
+
 #[test]
 fn violation_shows_only_its_own_lines() {
     let history = parse(
