@@ -8,11 +8,12 @@
 mod calls;
 mod cliffs;
 mod link;
+mod memory;
 mod scene;
 mod table;
 mod world;
 
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::link::Extensions;
 use crate::scene::{Scene, Situation};
@@ -24,13 +25,17 @@ const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/costs/table.txt"
 /// master or of a worker can coincide with one measurement.
 const ROUNDS: u32 = 3;
 
-/// Runs `test` with a paused clock.
-fn simulate<T>(test: impl Future<Output = T>) -> T {
+fn paused_runtime() -> Runtime {
     let mut builder = Builder::new_current_thread();
     builder.enable_time().start_paused(true);
     #[cfg(tokio_unstable)]
     builder.rng_seed(tokio::runtime::RngSeed::from_bytes(b"costs"));
-    builder.build().unwrap().block_on(Box::pin(test))
+    builder.build().unwrap()
+}
+
+/// Runs `test` with a paused clock.
+fn simulate<T>(test: impl Future<Output = T>) -> T {
+    paused_runtime().block_on(Box::pin(test))
 }
 
 fn measure(extensions: Extensions, situation: Situation) -> Column {

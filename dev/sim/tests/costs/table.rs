@@ -3,12 +3,14 @@
 use std::fmt;
 
 use crate::link::Extensions;
+use crate::memory;
 use crate::scene::Situation;
 
 const LEGEND: &str = "\
 Each cell has a call's sequential round trips, its requests, and its bytes in both directions.
 Requests and bytes include those that the call causes in the master and the worker.
-Pings and reads of ACLs count only among the requests of the last row.";
+Pings and reads of ACLs count only among the requests of the idle minute.
+A row of memory has the bytes that a master keeps for each waiting job of 100 bytes.";
 
 const SECTIONS: [(&str, Extensions); 2] =
     [("With Pinfold's extensions", Extensions::With), ("Without extensions", Extensions::Without)];
@@ -19,6 +21,10 @@ const SITUATIONS: [(&str, Situation); 4] = [
     ("quiet for 12 s", Situation::Quiet(12)),
     ("5,000 jobs wait", Situation::Backlog(5_000)),
 ];
+
+/// The growth that a row of memory allows. An unrelated change can leave the master with one more
+/// buffer of 64 KiB, which adds over 300 bytes to each job of so small a backlog.
+const MEMORY_MARGIN_BYTES: u64 = 500;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cost {
@@ -65,15 +71,17 @@ impl Column {
 struct Section {
     title: &'static str,
     columns: [Column; SITUATIONS.len()],
+    /// The bytes that a master keeps for each kind of waiting job.
+    memory: Vec<(&'static str, u64)>,
 }
 
 impl Section {
     /// Finds a cell of this section in the text of a table.
-    fn find(&self, text: &str, call: &str, column: usize) -> Option<Cost> {
+    fn find<'t>(&self, text: &'t str, row: &str, column: usize) -> Option<&'t str> {
         let section = text.split("\n\n").find(|section| section.starts_with(self.title))?;
         let mut rows = section.lines().filter_map(|line| line.split_once('|'));
-        let (_, cells) = rows.find(|(name, _)| name.trim() == call)?;
-        Cost::parse(cells.split('|').nth(column)?)
+        let (_, cells) = rows.find(|(name, _)| name.trim() == row)?;
+        cells.split('|').nth(column).map(str::trim)
     }
 }
 
@@ -83,7 +91,7 @@ impl Table {
     pub(crate) fn measure(measure: fn(Extensions, Situation) -> Column) -> Table {
         Table(SECTIONS.map(|(title, extensions)| {
             let columns = SITUATIONS.map(|(_, situation)| measure(extensions, situation));
-            Section { title, columns }
+            Section { title, columns, memory: memory::measure(extensions) }
         }))
     }
 
@@ -94,13 +102,24 @@ impl Table {
             for (index, (situation, _)) in SITUATIONS.iter().enumerate() {
                 for (call, cost) in &section.columns[index].0 {
                     let cell = format!("{}; {situation}; {call}", section.title);
-                    match section.find(text, call, index) {
+                    match section.find(text, call, index).and_then(Cost::parse) {
                         None => growth.push(format!("{cell}: missing from the table")),
                         Some(allowed) if cost.exceeds(allowed) => {
                             growth.push(format!("{cell}: {cost:?} instead of {allowed:?}"));
                         }
                         Some(_) => {}
                     }
+                }
+            }
+
+            for (row, bytes) in &section.memory {
+                let cell = format!("{}; {row}", section.title);
+                match section.find(text, row, 0).and_then(|cell| cell.parse::<u64>().ok()) {
+                    None => growth.push(format!("{cell}: missing from the table")),
+                    Some(allowed) if *bytes > allowed + MEMORY_MARGIN_BYTES => {
+                        growth.push(format!("{cell}: {bytes} bytes instead of {allowed}"));
+                    }
+                    Some(_) => {}
                 }
             }
         }
@@ -111,7 +130,7 @@ impl Table {
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{LEGEND}")?;
-        for Section { title, columns } in &self.0 {
+        for Section { title, columns, memory } in &self.0 {
             write!(f, "\n{title:30}")?;
             for (situation, _) in SITUATIONS {
                 write!(f, " | {situation:>18}")?;
@@ -124,6 +143,9 @@ impl fmt::Display for Table {
                     write!(f, " | {round_trips:3} {requests:5} {bytes:8}")?;
                 }
                 writeln!(f)?;
+            }
+            for (row, bytes) in memory {
+                writeln!(f, "{row:30} | {bytes:18}")?;
             }
         }
         Ok(())
