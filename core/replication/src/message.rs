@@ -35,6 +35,7 @@ const KINDS: [MessageType; 13] = [
 pub(crate) fn encode(message: &Message) -> Option<Bytes> {
     let kind = KINDS.iter().position(|kind| *kind == message.get_msg_type())?;
     let mut out = BytesMut::with_capacity(160);
+    // The checksum covers the rest of the message, so it is filled in last.
     out.put_u32_le(0);
     out.put_u8(VERSION);
     out.put_u8(kind as u8);
@@ -54,6 +55,7 @@ pub(crate) fn encode(message: &Message) -> Option<Bytes> {
         out.put_u64_le(number);
     }
     put_bytes(&mut out, &message.context);
+
     let snapshot = message.get_snapshot();
     if snapshot.is_empty() {
         out.put_u8(0);
@@ -64,6 +66,7 @@ pub(crate) fn encode(message: &Message) -> Option<Bytes> {
         out.put_u64_le(meta.term);
         put_bytes(&mut out, &meta.membership.encode());
     }
+
     out.put_u32_le(message.entries.len() as u32);
     for entry in message.get_entries() {
         let entry = translate::entry_from_raft(entry).ok()?;
@@ -72,6 +75,7 @@ pub(crate) fn encode(message: &Message) -> Option<Bytes> {
         out.put_u8(entry.kind as u8);
         put_bytes(&mut out, &entry.data);
     }
+
     let checksum = crc32fast::hash(&out[4..]);
     out[..4].copy_from_slice(&checksum.to_le_bytes());
     Some(out.freeze())
@@ -103,7 +107,10 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Message, Error> {
 pub fn commit_notice(bytes: &[u8]) -> Option<u64> {
     /// An append message that is larger has entries.
     const MAX_BYTES: usize = 100;
-    let message = (bytes.len() <= MAX_BYTES).then(|| decode(bytes).ok())??;
+    if bytes.len() > MAX_BYTES {
+        return None;
+    }
+    let message = decode(bytes).ok()?;
     (message.get_msg_type() == MessageType::MsgAppend && message.commit == message.index)
         .then_some(message.commit)
 }
@@ -125,6 +132,7 @@ fn decode_fields(input: &mut &[u8]) -> Option<Option<Message>> {
     message.reject_hint = input.try_get_u64_le().ok()?;
     message.priority = input.try_get_u64_le().ok()? as i64;
     message.context = take_bytes(input)?;
+
     if input.try_get_u8().ok()? == 1 {
         let index = input.try_get_u64_le().ok()?;
         let term = input.try_get_u64_le().ok()?;
@@ -137,6 +145,7 @@ fn decode_fields(input: &mut &[u8]) -> Option<Option<Message>> {
             membership,
         }));
     }
+
     for _ in 0..input.try_get_u32_le().ok()? {
         let index = input.try_get_u64_le().ok()?;
         let term = input.try_get_u64_le().ok()?;
@@ -146,6 +155,7 @@ fn decode_fields(input: &mut &[u8]) -> Option<Option<Message>> {
         let Some(Ok(entry)) = entry.map(translate::entry_to_raft) else { return Some(None) };
         message.mut_entries().push(entry);
     }
+
     if input.has_remaining() {
         return Some(None);
     }

@@ -86,6 +86,7 @@ impl<L: LogStore> RaftNode<L> {
         let raw =
             RawNode::new(&config.raft_config(applied), Tail::new(store, start), &logger::logger())
                 .map_err(|error| Error::Config { reason: error.to_string() })?;
+
         let mut node = Self {
             raw,
             membership,
@@ -409,8 +410,10 @@ impl<L: LogStore> Consensus for RaftNode<L> {
     }
 
     fn lag(&self, peer: NodeId) -> Option<u64> {
-        let is_leader = self.raw.raft.state == StateRole::Leader;
-        let matched = self.progress(peer).filter(|_| is_leader)?.matched;
+        if self.raw.raft.state != StateRole::Leader {
+            return None;
+        }
+        let matched = self.progress(peer)?.matched;
         Some(self.raw.raft.raft_log.last_index().saturating_sub(matched))
     }
 

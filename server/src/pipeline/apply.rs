@@ -266,7 +266,9 @@ impl Pipeline {
         shared.environment.applied(self.consensus.id(), position, &committed.data, applied.zxid);
         self.report_exceeded_quotas(&applied);
         // Entries that are replayed at startup were already audited in an earlier run.
-        if let Some(audit) = shared.audit.as_ref().filter(|_| shared.is_running()) {
+        if let Some(audit) = &shared.audit
+            && shared.is_running()
+        {
             deferred.audited.extend(audit.session_lines(&entry, &applied));
         }
 
@@ -331,6 +333,7 @@ impl Pipeline {
                 }
                 Some(Waiting::Sync(..) | Waiting::Unlogged(..)) => {}
             }
+
             match self.queue.pop() {
                 Some(Waiting::Unlogged(owner, request)) => {
                     deferred.reads += 1;
@@ -365,6 +368,7 @@ impl Pipeline {
         // This must precede `complete_handshake`, or it would detach the session's new connection
         // instead of the previous one.
         let ended = self.update_session(entry, &applied.outcome);
+
         match self.owner_of(&entry.body, &applied.outcome, owner) {
             Some(Owner::Request { submission, form }) => {
                 let zxid = applied.zxid;
@@ -404,6 +408,7 @@ impl Pipeline {
             }
             Some(Owner::Discard) | None => {}
         }
+
         if let Some(connection) = ended {
             connection.kill();
         }

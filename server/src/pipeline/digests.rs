@@ -81,10 +81,12 @@ impl Digests {
                 disagreeing.entry(other.digest).or_default().push(*id);
             }
         }
+
         for (others, servers) in disagreeing {
             let outvoted = |voters: &[NodeId]| {
                 servers.iter().filter(|id| voters.contains(id)).count() > voters.len() / 2
             };
+            // During a membership change, it takes a majority of both the old and the new voters.
             let is_joint = !members.voters_outgoing.is_empty();
             if outvoted(&members.voters) && (!is_joint || outvoted(&members.voters_outgoing)) {
                 return Err(Divergence { own, others, servers });

@@ -27,17 +27,20 @@ pub(super) fn deliver(
     if events.is_empty() {
         return;
     }
+
     let mut watches = connections.watches();
     // The frame of the current event, which all watchers without data share.
     let mut plain = BytesMut::new();
     let mut modes = create_modes(body);
     for event in events {
+        // Every creation consumes its mode, even if it has no watcher.
         let is_sequential = event.kind == TreeEventKind::Created
             && modes.next().is_some_and(CreateMode::is_sequential);
         let notified = watches.trigger(event);
         if notified.is_empty() {
             continue;
         }
+
         plain.clear();
         count_watchers(statistics, event.kind, notified.len());
         let is_public = acl::allows(&event.acl, Perms::READ, &[]);
@@ -48,6 +51,7 @@ pub(super) fn deliver(
             if !is_public && !acl::allows(&event.acl, Perms::READ, &connection.auth()) {
                 continue;
             }
+
             let wanted = wanted.filter(|wanted| *wanted == EventData::All || is_sequential);
             if !wanted.is_some_and(|wanted| append_with_data(connection, state, event, wanted)) {
                 if plain.is_empty() {

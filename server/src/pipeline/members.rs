@@ -282,6 +282,7 @@ impl Pipeline {
         if !std::mem::take(&mut self.members.have_changed) {
             return Ok(());
         }
+
         let recorded = self.recorded_members();
         self.review_formation(&recorded)?;
         self.start_serving_if_ready(&recorded.current);
@@ -289,6 +290,7 @@ impl Pipeline {
             // A standalone server does not listen for peers, so it has no use for links.
             return Ok(());
         }
+
         self.review_place(&recorded.current);
         let own = self.consensus.id();
         let is_reconfigured = recorded.is_reconfigured;
@@ -299,6 +301,7 @@ impl Pipeline {
                 "removed from the ensemble; serving clients until this server is stopped"
             );
         }
+
         // The initial list of a single voter must not replace the list that it is growing into.
         let is_provisional = !is_reconfigured
             && current.members.len() == 1
@@ -310,6 +313,7 @@ impl Pipeline {
         {
             self.save_dynamic_config(&current);
         }
+
         let mut known = vec![pending.unwrap_or_default(), current];
         if self.members.reported.version >= known[1].version {
             // Also link to the members that peers have reported. If this server is new or lagging,
@@ -323,6 +327,7 @@ impl Pipeline {
         let at = if self.shared.config.reconfig_enabled && has_changed { known.len() } else { 0 };
         known.insert(at, named);
         known.push(self.members.edited.clone());
+
         let ids =
             known.iter().flat_map(|list| list.members.keys()).chain(self.members.lists.keys());
         let others: BTreeSet<NodeId> = ids.copied().filter(|id| *id != own).collect();
@@ -514,17 +519,21 @@ impl Pipeline {
     }
 
     fn step_towards(&mut self, next: &Configuration, now: Instant) -> Result<(), ServerError> {
+        // A new server joins as a learner, so that it can catch up before it counts towards a
+        // majority.
         let members = self.consensus.membership();
         let known = |id: &NodeId| members.voters.contains(id) || members.learners.contains(id);
         if let Some(id) = next.members.keys().find(|id| !known(id)) {
             return self.propose_members(vec![MembershipStep::AddLearner(*id)]);
         }
+
         let reachable = lock(&self.shared.reachable).clone();
         let steps = steps(&members, next, &reachable);
         if steps.is_empty() {
             self.activate(next.version);
             return Ok(());
         }
+
         let since = *self.members.change_started.get_or_insert(now);
         let voters: BTreeSet<NodeId> = next.voters().collect();
         let own = self.consensus.id();
@@ -547,6 +556,7 @@ impl Pipeline {
             self.abandon_change(next);
             return Ok(());
         }
+
         if !voters.contains(&own) {
             let ready = voters.iter().copied().filter(is_ready);
             let (successors, joining): (Vec<_>, Vec<_>) =

@@ -80,6 +80,7 @@ impl Pipeline {
         if !config.is_distributed() {
             return None;
         }
+
         let is_active = |id: &NodeId| {
             if *id == own {
                 !self.consensus.is_abstaining()
@@ -93,6 +94,7 @@ impl Pipeline {
         if is_leaderless {
             return Some(QuorumProblem::NoLeader);
         }
+
         let missing = self.missing_voters(&membership.voters);
         if !missing.is_empty() {
             return Some(QuorumProblem::MissingVoters(missing));
@@ -149,6 +151,7 @@ impl Pipeline {
                 list.voters().eq(listed.voters()) && list.observers().eq(listed.observers())
             })
         };
+
         let mut text = "not serving clients until a majority of the configured voters has this \
                         server's data"
             .to_owned();
@@ -174,6 +177,7 @@ impl Pipeline {
         let (connected, absent): (Vec<NodeId>, Vec<NodeId>) =
             voters.iter().partition(|id| **id == own || reachable.contains(id));
         let foreign: Vec<_> = absent.iter().filter(|id| self.members.is_foreign(**id)).collect();
+
         let reason = if !foreign.is_empty() {
             format!(
                 "the servers {foreign:?} belong to another ensemble; if they have the data to \
@@ -191,6 +195,7 @@ impl Pipeline {
                  not vote"
             )
         };
+
         format!(
             "the ensemble has no leader: {reason}; if a majority of the voters {voters:?} has lost \
              its data for good, stop all servers, run `pinfold restore DATA_DIR NEW_DIR` on the \

@@ -119,6 +119,7 @@ impl Pipeline {
         }
         self.shared.stop_serving();
         self.shared.connections.kill_all();
+
         let mut warning = RepeatedWarning::new(self.shared.config.init_timeout());
         let mut deferred = Vec::new();
         let mut is_first = true;
@@ -129,6 +130,7 @@ impl Pipeline {
                      server, because its memory may hold the only good copy of the data"
                 );
             }
+
             let is_stopping = self.defer_messages(&mut deferred).await?;
             reason = match self.try_repair(&mut repair) {
                 Ok(()) => break,
@@ -140,6 +142,7 @@ impl Pipeline {
                 Err(RepairFailure::Fatal(error)) => return Err(error),
             };
         }
+
         tracing::info!("the repair has finished; accepting clients again");
         self.members.set_changed();
         deferred.into_iter().try_for_each(|message| self.handle_message(message))

@@ -18,6 +18,7 @@ pub(super) fn finish_all(finished: &[(Submission, Option<ResponseInfo>)], shared
     let now_ms = shared.clock.at_ms(now);
     let statistics = &shared.statistics;
     let backlog = &shared.backlog;
+
     let mut to_flush = Vec::new();
     for run in finished.chunk_by(|(a, _), (b, _)| a.connection.id == b.connection.id) {
         let Some((Submission { connection, .. }, _)) = run.first() else { continue };
@@ -28,12 +29,13 @@ pub(super) fn finish_all(finished: &[(Submission, Option<ResponseInfo>)], shared
         statistics.remove_pending(requests as u64);
         shared.data_limit.release(run.iter().map(|(submission, _)| submission.reserved).sum());
         backlog.complete(requests, bytes);
+
         let responded = run.iter().filter(|(_, response)| response.is_some()).count();
         connection.count_sent(statistics, responded as u64);
         for (submission, response) in run {
             let counts =
                 submission.operation.is_none_or(|op| !matches!(op, OpCode::Auth | OpCode::Sasl));
-            if let Some(response) = response.filter(|_| counts) {
+            if counts && let Some(response) = *response {
                 let took = now.saturating_duration_since(submission.received);
                 connection.traffic.record_responses(1, response, took.as_millis() as u64, now_ms);
                 statistics.record_response(submission.operation.is_some_and(is_write), took);
@@ -41,6 +43,7 @@ pub(super) fn finish_all(finished: &[(Submission, Option<ResponseInfo>)], shared
         }
         to_flush.push(connection.clone());
     }
+
     shared.connections.flush(to_flush, &shared.runtime);
 }
 

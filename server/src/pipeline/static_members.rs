@@ -48,6 +48,7 @@ impl Pipeline {
         if is_dynamic && !self.is_relocated(&recorded.current) {
             return Ok(());
         }
+
         let own = self.shared.config.ensemble.configuration();
         let mut current = recorded.current.clone();
         if recorded.is_stale {
@@ -56,6 +57,7 @@ impl Pipeline {
             let voter = line.map(|line| (line.id, Member { is_observer: false, ..line }));
             current.members = voter.into_iter().collect();
         }
+
         let mut lists: BTreeMap<_, _> = {
             let reachable = lock(&self.shared.reachable);
             let others = self.members.lists();
@@ -67,6 +69,7 @@ impl Pipeline {
         let stays_alone = recorded.is_stale && own.members == current.members;
         let next = agreed_membership(&current, &lists).or_else(|| stays_alone.then(|| own.clone()));
         let Some(next) = next else { return Ok(()) };
+
         // If a member has not sent its member list, it may be running an older release. Older
         // releases cannot parse a `server.N` line with several addresses. We do not propose such a
         // line until every member is reachable and has sent its list.
@@ -74,6 +77,7 @@ impl Pipeline {
         if is_new_form && !current.members.keys().all(|id| lists.contains_key(id)) {
             return Ok(());
         }
+
         // Submit the change as a normal `reconfig` from a super user. Every release can apply that
         // kind of entry.
         let mut password = [0; 16];
@@ -85,6 +89,7 @@ impl Pipeline {
             version: current.version,
             ..Reconfiguration::default()
         };
+
         tracing::info!("a majority has a new member list; changing membership to:\n{next}");
         let super_user = Id { scheme: "super".to_owned(), id: String::new() };
         let entry = |body| Entry::internal(time_ms, id, body);
