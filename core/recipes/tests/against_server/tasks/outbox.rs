@@ -168,6 +168,31 @@ async fn receipts_leave_the_reserve_of_a_quota_free_and_expire_at_it() {
 }
 
 #[tokio::test]
+async fn rows_continue_once_a_hidden_quota_has_room_again() {
+    let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
+    let admin = connect(&server.address()).await;
+    TaskQueue::new(admin.clone(), "/team/q").submit_rows(&plain_rows(1)).await;
+    let limits = "/zookeeper/quota/team/zookeeper_limits";
+    ensure_path(&admin, limits).await.unwrap();
+    admin.set(limits, "count=-1,bytes=-1=;countHardLimit=1", -1).await.unwrap();
+    ensure_path(&admin, "/zookeeper/quota/team/zookeeper_stats").await.unwrap();
+
+    // The chroot hides the quota. The rows need several requests, and share one new folder.
+    let queue = TaskQueue::new(connect(&format!("{}/team", server.address())).await, "/q");
+    let rows: Vec<_> = (0..200).map(|number| row(1, number, &TaskOptions::new())).collect();
+    let error = queue.submit_rows(&rows).await.error.unwrap();
+    assert!(error.is(QuotaExceeded), "{error}");
+
+    admin.set(limits, "count=-1,bytes=-1=;countHardLimit=100", -1).await.unwrap();
+    let outcomes = queue.submit_rows(&rows).await;
+    let error = outcomes.error.unwrap();
+    assert!(error.is(QuotaExceeded), "{error}");
+    assert!(outcomes.fates[0] != Waits);
+    let stored = outcomes.fates.iter().filter(|fate| **fate != Waits).count();
+    assert_eq!(waiting(&queue).await, 1 + stored as u64);
+}
+
+#[tokio::test]
 async fn receipts_have_the_default_acl_and_rows_wait_while_access_is_denied() {
     let server = Server::start().unwrap();
     let auth = vec![("digest".to_owned(), Bytes::from("owner:secret"))];

@@ -64,6 +64,12 @@ impl Submission<'_> {
                     self.record_applied(request, &last);
                     Ok(())
                 }
+                // Without a marker, a request also runs after the one that should have created its
+                // folder has failed. Reporting that as a conflict would hide the first failure.
+                Err(error) if has_failed && marker.is_none() && self.lacks_folder(&error) => {
+                    self.requeue(request);
+                    Ok(())
+                }
                 Err(error) => {
                     has_failed = true;
                     self.handle_failure(request, error)
@@ -207,6 +213,11 @@ impl Submission<'_> {
             _ => return Err(explain_refusal(error, self.layout)),
         }
         Ok(())
+    }
+
+    /// Returns `true` if a request has failed because a folder of its rows' receipts is missing.
+    fn lacks_folder(&self, error: &Error) -> bool {
+        !self.row_receipts.is_empty() && error.is(NoNode) && is_receipt_conflict(self.layout, error)
     }
 
     /// Returns `true` if a request has created a task with too high a number.
