@@ -44,7 +44,7 @@ impl QueueTotals {
     /// Returns the reading that the queue had when it was created.
     #[must_use]
     pub fn at_creation(&self) -> QueueTotals {
-        let empty = |stat: &Stat| Stat { cversion: 0, num_children: 0, ..*stat };
+        let empty = |stat: &Stat| Stat { cversion: 0, num_children: 0, pzxid: 0, ..*stat };
         QueueTotals {
             waiting: 0,
             results: empty(&self.results),
@@ -72,11 +72,17 @@ impl QueueTotals {
     }
 }
 
-/// Returns how many children were created between two stats of one znode.
+/// Returns how many children were created between two stats of one znode, modulo 2^31.
 fn created_since(now: &Stat, earlier: &Stat) -> u32 {
     // `cversion` counts creations plus deletions, and `num_children` is their difference.
     let doubled = |stat: &Stat| stat.cversion.wrapping_add(stat.num_children);
-    u32::try_from(doubled(now).wrapping_sub(doubled(earlier)) / 2).unwrap_or(0)
+    let difference = doubled(now).wrapping_sub(doubled(earlier));
+
+    // The difference is negative after 2^30 creations, but also if `now` is the older reading.
+    if difference < 0 && now.pzxid <= earlier.pzxid {
+        return 0;
+    }
+    difference.cast_unsigned() / 2
 }
 
 pub(super) struct MasterElection {
@@ -155,5 +161,21 @@ mod tests {
         assert_eq!(created_since(&stat(25, 25), &stat(10, 0)), 15);
         assert_eq!(created_since(&stat((1 << 30) + 5, 1 << 30), &stat((1 << 30) - 5, 0)), 10);
         assert_eq!(created_since(&stat(10, 0), &stat(25, 0)), 0, "a restore lowers the counters");
+    }
+
+    #[test]
+    fn total_keeps_rising_after_a_billion_jobs() {
+        for count in [(1 << 30) - 1, 1 << 30, i32::MAX] {
+            let stat = Stat { cversion: count.wrapping_mul(2), pzxid: 7, ..Stat::default() };
+            let totals = QueueTotals {
+                created: Stat::default(),
+                waiting: 0,
+                results: stat,
+                dead: stat,
+                restore_zxids: [0; 2],
+            };
+            let count = count.cast_unsigned();
+            assert_eq!(totals.finished_since(&totals.at_creation()), Some((count, count)));
+        }
     }
 }
