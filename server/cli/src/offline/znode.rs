@@ -108,16 +108,25 @@ impl Znode {
     /// showing both values.
     pub(crate) fn differences(&self, other: &Znode) -> Vec<String> {
         let mut found = Vec::new();
+        if self.data != other.data {
+            // The text output only shows the start of long data. Two values can therefore differ
+            // even though they print the same.
+            if self.data.to_string() == other.data.to_string() {
+                found.push("data, after the printed prefix".to_owned());
+            } else {
+                found.push(format!("data {} / {}", self.data, other.data));
+            }
+        }
+        if self.acl != other.acl {
+            let acl = |node: &Znode| escape::line(&node.acl.join(","));
+            found.push(format!("acl {} / {}", acl(self), acl(other)));
+        }
+
         let mut compare = |name: &str, left: String, right: String| {
             if left != right {
                 found.push(format!("{name} {left} / {right}"));
             }
         };
-        if self.data != other.data {
-            compare("data", self.data.to_string(), other.data.to_string());
-        }
-        let acl = |node: &Znode| escape::line(&node.acl.join(","));
-        compare("acl", acl(self), acl(other));
         let owner = |node: &Znode| node.owner.clone().unwrap_or_else(|| "none".to_owned());
         compare("owner", owner(self), owner(other));
         for (name, left, right) in [
@@ -135,11 +144,6 @@ impl Znode {
             ("aversion", self.aversion.into(), other.aversion.into()),
         ] {
             compare(name, left.to_string(), right.to_string());
-        }
-        // The text output only shows the start of long data. Two values can therefore differ even
-        // though they print the same.
-        if found.is_empty() && self != other {
-            found.push("data, after the printed prefix".to_owned());
         }
         found
     }

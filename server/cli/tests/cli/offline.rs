@@ -205,6 +205,7 @@ fn diff_compares_two_states_at_the_same_record() {
         let server = start(directory.path());
         let mut client = RawClient::connect(&server.address());
         client.create(name, "");
+        client.create("/long", &(DATA.repeat(10) + data));
         client.create("/differs", data);
         server.stop().unwrap();
     }
@@ -220,6 +221,7 @@ fn diff_compares_two_states_at_the_same_record() {
         result.out.contains("znode /differs: data 3 bytes \"one\" / 3 bytes \"two\""),
         "{result:?}"
     );
+    assert!(result.out.contains("znode /long: data, after the printed prefix"), "{result:?}");
     assert!(result.out.contains("session 0x"), "{result:?}");
     assert!(!result.out.contains("/n1"), "{result:?}");
 }
