@@ -19,6 +19,7 @@ use crate::output::{self, escape};
 mod attempts;
 mod counts;
 mod existence;
+mod key_check;
 mod limit;
 mod log;
 mod metadata;
@@ -33,6 +34,7 @@ mod worker;
 
 use attempts::parse_attempts;
 use existence::warn_if_missing;
+use key_check::with_key_check;
 use operator::{Cancel, DeadArgs, Drain, PauseArgs, Replay, ReportArgs, Selection};
 use selection::with_aliases;
 use worker::Work;
@@ -189,6 +191,7 @@ pub(crate) struct Submit {
     milliseconds: MillisecondOptions,
     /// Sets an idempotency key. If the queue still has a record of a job with this key, that job
     /// is returned and no new job is submitted. With --json, the field `existed` reports that.
+    /// All tasks share these keys. To use the key that an App gives a job, pass TASK:KEY.
     #[arg(long)]
     key: Option<String>,
     /// Names the job's task. Only a worker that has this task receives the job.
@@ -311,15 +314,21 @@ async fn submit(arguments: &Submit) -> Result<u8, Failure> {
     with_client(&arguments.session, &arguments.root, async |client| {
         let queue = TaskQueue::new(client.clone(), &arguments.root);
         let limit = max_payload(client);
+        let name = arguments.name.as_deref();
         if arguments.lines {
-            let reader = stdin::LineReader::new(limit, arguments.keyed);
-            return stdin::submit_lines(&queue, reader, &options, arguments.json).await.map(|()| 0);
+            let reader = stdin::LineReader::new(limit, arguments.keyed, name.is_some());
+            stdin::submit_lines(&queue, reader, name, &options, arguments.json).await?;
+            return Ok(0);
         }
+
         let payload = match &arguments.payload {
             Some(payload) => Bytes::from(payload.clone()),
             None => stdin::read_payload(limit).await?,
         };
-        let task = queue.find_or_submit(vec![(payload, options)]).await?.remove(0);
+        let submission = queue.find_or_submit(vec![(payload, options)]);
+        let key = arguments.key.as_deref();
+        let task = with_key_check(&queue, name, key, submission).await?.remove(0);
+
         if arguments.wait {
             let (result, cause) = queue.result_with_cause(&task.id).await?;
             return print_result(&result, cause, arguments.json);

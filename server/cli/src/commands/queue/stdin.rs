@@ -3,17 +3,19 @@
 //! The reads run on another thread, so that the session stays alive while the input is slow.
 
 use std::collections::HashMap;
-use std::io;
+use std::io::{self, BufRead};
 
 use bytes::Bytes;
 use pinfold_recipes::{MAX_KEY, TaskOptions, TaskQueue};
 use tokio::task::spawn_blocking;
 
+use super::key_check::with_key_check;
 use super::{print, submitted_line};
 use crate::commands::Failure;
 use crate::commands::session::{RAISE_LIMIT, input_failure};
 use crate::input::{read_all, read_line};
 use crate::output::Progress;
+use crate::print_error;
 
 /// How much of the input is read and checked before any of it is submitted, in bytes. A mistake in
 /// a smaller input therefore submits nothing.
@@ -35,10 +37,11 @@ pub(super) async fn read_payload(limit: usize) -> Result<Bytes, Failure> {
     })
 }
 
-/// Submits one job for each line of standard input, and prints the job IDs.
+/// Submits one job of the task `name` for each line of standard input, and prints the job IDs.
 pub(super) async fn submit_lines(
     queue: &TaskQueue,
     mut reader: LineReader,
+    name: Option<&str>,
     options: &TaskOptions,
     json: bool,
 ) -> Result<(), Failure> {
@@ -51,6 +54,9 @@ pub(super) async fn submit_lines(
             0 => Failure::System(reason),
             _ => Failure::System(format!("{reason}; the first {submitted} lines were submitted")),
         })?;
+
+        // Checking every key would multiply the requests, so the first one stands for its part.
+        let mut first_key = reader.tasks(&part).next().and_then(|(key, _)| key);
         let progress = Progress::counting("submitting jobs", Some(reader.lines_read));
         progress.add(submitted);
         let mut ids = String::new();
@@ -62,7 +68,8 @@ pub(super) async fn submit_lines(
             if batch.is_empty() {
                 break Ok(());
             }
-            progress.add(match queue.find_or_submit(batch).await {
+            let submission = queue.find_or_submit(batch);
+            progress.add(match with_key_check(queue, name, first_key.take(), submission).await {
                 Ok(created) => {
                     ids.extend(
                         created.iter().map(|task| submitted_line(task, reader.is_keyed, json)),
@@ -72,6 +79,7 @@ pub(super) async fn submit_lines(
                 Err(error) => break Err(error),
             });
         };
+
         // Print the jobs that are known to exist, even if later ones have failed.
         print(&ids)?;
         outcome?;
@@ -86,13 +94,15 @@ pub(super) struct LineReader {
     limit: usize,
     /// Whether each line starts with an idempotency key and a tab.
     is_keyed: bool,
+    /// Whether the jobs have a task name, so that their payloads are probably meant for an App.
+    is_named: bool,
     lines_read: usize,
     is_at_end: bool,
 }
 
 impl LineReader {
-    pub(super) fn new(limit: usize, is_keyed: bool) -> LineReader {
-        LineReader { limit, is_keyed, lines_read: 0, is_at_end: false }
+    pub(super) fn new(limit: usize, is_keyed: bool, is_named: bool) -> LineReader {
+        LineReader { limit, is_keyed, is_named, lines_read: 0, is_at_end: false }
     }
 
     /// Reads about [`PART_BYTES`] of lines, each of which ends with a newline in the result.
@@ -102,6 +112,7 @@ impl LineReader {
         let first = self.lines_read + 1;
         let limit = self.limit;
         let max_line = limit + if self.is_keyed { MAX_KEY + 1 } else { 0 };
+        let mut follows_blank_line = false;
         while part.len() < PART_BYTES {
             let number = self.lines_read + 1;
             let too_large = || {
@@ -109,20 +120,31 @@ impl LineReader {
                     "line {number}: the payload exceeds the limit of {limit} bytes; {RAISE_LIMIT}"
                 )
             };
-            let line = read_line(&mut input, max_line).map_err(|error| match error.kind() {
-                io::ErrorKind::FileTooLarge => too_large(),
-                _ => format!("cannot read standard input: {error}"),
-            })?;
+            let line =
+                self.next_line(&mut input, max_line).map_err(|error| match error.kind() {
+                    io::ErrorKind::FileTooLarge => too_large(),
+                    _ => format!("cannot read standard input: {error}"),
+                })?;
             let Some(line) = line else {
                 self.is_at_end = true;
                 break;
             };
-            let (_, payload) = self.split(&line).ok_or_else(|| {
-                format!(
-                    "line {number}: --keyed expects a key of 1 to {MAX_KEY} bytes of UTF-8, a tab \
-                     and the payload"
-                )
-            })?;
+
+            let payload = match self.split(&line) {
+                Some((_, payload)) if !follows_blank_line => payload,
+                // A blank line has no key, which is only an error if more input follows. It is not
+                // counted, so that error names the blank line.
+                None if is_blank(&line) => {
+                    follows_blank_line = true;
+                    continue;
+                }
+                _ => {
+                    return Err(format!(
+                        "line {number}: --keyed expects a key of 1 to {MAX_KEY} bytes of UTF-8, a \
+                         tab and the payload"
+                    ));
+                }
+            };
             if payload.len() > limit {
                 return Err(too_large());
             }
@@ -130,8 +152,43 @@ impl LineReader {
             part.push(b'\n');
             self.lines_read = number;
         }
+
         self.check_keys(&part, first)?;
+        if self.is_named {
+            self.warn_of_blank_payloads(&part, first);
+        }
         Ok(part.into())
+    }
+
+    /// Reads a line like [`read_line`]. Warns if the input seems to have other line ends.
+    fn next_line(self, input: impl BufRead, limit: usize) -> io::Result<Option<Vec<u8>>> {
+        let mut counted = input.take(u64::MAX);
+        let Some(line) = read_line(&mut counted, limit)? else { return Ok(None) };
+        let bytes_read = u64::MAX - counted.limit();
+        let is_whole_input = self.lines_read == 0 && bytes_read == line.len() as u64;
+        if (self.is_keyed || self.is_named) && is_whole_input && line.contains(&b'\r') {
+            print_error(format_args!(
+                "warning: the input has carriage returns but no line feed, so it is read as one \
+                 line; end each line with a line feed"
+            ));
+        }
+        Ok(Some(line))
+    }
+
+    /// Warns once if `part` has blank payloads. `first` is the number of its first line.
+    ///
+    /// Such lines are still submitted, because a plain worker can accept an empty payload.
+    fn warn_of_blank_payloads(self, part: &[u8], first: usize) {
+        let mut blank =
+            (first..).zip(self.tasks(part)).filter(|(_, (_, payload))| is_blank(payload));
+        let Some((number, _)) = blank.next() else { return };
+        let lines = match blank.count() {
+            0 => format!("line {number} has"),
+            more => format!("line {number} and {more} more have"),
+        };
+        print_error(format_args!(
+            "warning: {lines} a blank payload, which becomes a job that an App cannot run"
+        ));
     }
 
     /// Fails if two payloads in `part` have the same key. `first` is the number of its first line.
@@ -162,4 +219,8 @@ impl LineReader {
         let key = std::str::from_utf8(&line[..tab]).ok()?;
         (1..=MAX_KEY).contains(&key.len()).then(|| (Some(key), &line[tab + 1..]))
     }
+}
+
+fn is_blank(text: &[u8]) -> bool {
+    text.trim_ascii().is_empty()
 }

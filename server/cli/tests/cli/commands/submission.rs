@@ -9,7 +9,11 @@ use serde_json::Value;
 use crate::commands::{pinfold, run, server, text};
 
 fn submit_keyed(server: &Server, input: &str) -> Output {
-    let mut command = pinfold(server, &["queue", "submit", "/q", "--lines", "--keyed"]);
+    submit_lines(server, &["--keyed"], input)
+}
+
+fn submit_lines(server: &Server, flags: &[&str], input: &str) -> Output {
+    let mut command = pinfold(server, &[&["queue", "submit", "/q", "--lines"], flags].concat());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
@@ -49,6 +53,66 @@ fn keyed_lines_can_be_submitted_twice() {
     assert_eq!(invalid.status.code(), Some(125));
     assert!(text(&invalid.stderr).contains("line 2"), "{invalid:?}");
     assert!(stdout(&server, &["queue", "ls", "/q"]).starts_with("waiting   2\n"));
+}
+
+#[test]
+fn blank_lines_of_a_named_task_are_submitted_with_a_warning() {
+    let server = server();
+    let input = "{}\n\n{}\r\n \r\n";
+    let named = submit_lines(&server, &["--name", "add"], input);
+    assert_eq!(text(&named.stdout).lines().count(), 4);
+    assert!(text(&named.stderr).contains("line 2 and 1 more have a blank payload"), "{named:?}");
+    assert_eq!(text(&submit_lines(&server, &[], input).stderr), "");
+}
+
+#[test]
+fn keyed_input_may_have_blank_lines_only_at_its_end() {
+    let server = server();
+    let trailing = submit_keyed(&server, "a\tone\n\n\r\n ");
+    assert_eq!((text(&trailing.stdout).lines().count(), text(&trailing.stderr)), (1, ""));
+    let inner = submit_keyed(&server, "b\ttwo\n\n\nc\tthree\n");
+    assert_eq!((inner.status.code(), text(&inner.stdout)), (Some(125), ""));
+    assert!(text(&inner.stderr).contains("line 2:"), "{inner:?}");
+}
+
+#[test]
+fn input_with_only_carriage_returns_causes_a_warning() {
+    let server = server();
+    for flag in ["--keyed", "--name=add"] {
+        let output = submit_lines(&server, &[flag], "a\tone\rb\ttwo\r");
+        assert_eq!(text(&output.stdout).lines().count(), 1);
+        assert!(text(&output.stderr).contains("no line feed"), "{output:?}");
+    }
+    for input in ["c\tone\r\n", "d\tone\ne\tt\rwo", "f\tone"] {
+        assert_eq!(text(&submit_keyed(&server, input).stderr), "", "{input:?}");
+    }
+}
+
+#[test]
+fn key_that_misses_the_job_of_an_app_causes_a_warning() {
+    let server = server();
+    let submit =
+        |key| run(&server, &["queue", "submit", "/q", "x", "--name", "mail", "--key", key]);
+    let first = submit("mail:k");
+    let repeated = submit("mail:k");
+    assert_eq!((&repeated.stdout, text(&repeated.stderr)), (&first.stdout, ""));
+
+    let warning = format!("may repeat {}", text(&first.stdout).trim());
+    for missed in [submit("k"), submit_lines(&server, &["--keyed", "--name", "mail"], "k\tx\n")] {
+        assert!(missed.status.success() && missed.stdout != first.stdout, "{missed:?}");
+        assert!(text(&missed.stderr).contains(&warning), "{missed:?}");
+    }
+}
+
+#[test]
+fn key_that_returns_a_job_of_another_task_causes_a_warning() {
+    let server = server();
+    let submit = |name| run(&server, &["queue", "submit", "/q", "x", "--name", name, "--key", "k"]);
+    let first = submit("charge");
+    assert_eq!(text(&first.stderr), "");
+    let other = submit("mail");
+    assert_eq!((other.status.code(), &other.stdout), (Some(0), &first.stdout));
+    assert!(text(&other.stderr).contains(r#"a job of the task "charge""#), "{other:?}");
 }
 
 #[test]
