@@ -10,9 +10,9 @@ import { hosts } from "../fixtures.mjs";
 import { program, project } from "./project.mjs";
 
 /** Starts a program that is stopped at the end of the test. */
-function start(t, cwd, command, args) {
+function start(t, cwd, command, args, stderr = "inherit") {
   const env = { ...process.env, PINFOLD_HOSTS: hosts, PORT: "0" };
-  const child = spawn(command, args, { cwd, env, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(command, args, { cwd, env, stdio: ["ignore", "pipe", stderr] });
   const exited = once(child, "exit");
   t.after(() => {
     child.kill();
@@ -229,4 +229,22 @@ test("a time limit records where the handler was", async (t) => {
     trace: /started\n +at .*tasks\.js:3/,
   });
   await assert.rejects(spinning.result(), { cause: "deadline", trace: /blocked\n +at crunch/ });
+});
+
+test("the trace of a failed disposal shows both errors", async (t) => {
+  const root = `/disposal-${process.pid}`;
+  // Node 20 has no `await using`, so the task throws what TypeScript compiles it to.
+  const dir = project({
+    "tasks.js": `
+      const { App } = require("pinfold");
+      new App("${root}").task("query", () => {
+        const errors = { suppressed: new Error("no rows"), error: new Error("cannot close") };
+        throw Object.assign(new Error(), { name: "SuppressedError" }, errors);
+      });`,
+  });
+  const app = new App(root, { hosts });
+  t.after(() => app.close());
+  const job = await app.remote("query", { maxAttempts: 1 }).submit();
+  start(t, dir, program, ["work", "tasks.js", "--processes", "1"]);
+  await assert.rejects(job.result(), { trace: /Error: no rows\n.*Error: cannot close\n/s });
 });

@@ -164,5 +164,8 @@ export function trace(thrown: unknown): string {
 function stacks(thrown: unknown, depth: number): string[] {
   if (!(thrown instanceof Error) || depth === 0) return [];
   const causes = thrown instanceof AggregateError ? thrown.errors : [thrown.cause];
-  return [String(thrown.stack), ...causes.flatMap((cause) => stacks(cause, depth - 1))];
+  // `await using` throws a `SuppressedError` if both its block and the disposal fail.
+  const both = "suppressed" in thrown && "error" in thrown ? [thrown.suppressed, thrown.error] : [];
+  const nested = [...both, ...causes].flatMap((cause) => stacks(cause, depth - 1));
+  return [String(thrown.stack), ...nested];
 }
