@@ -248,3 +248,20 @@ test("the trace of a failed disposal shows both errors", async (t) => {
   start(t, dir, program, ["work", "tasks.js", "--processes", "1"]);
   await assert.rejects(job.result(), { trace: /Error: no rows\n.*Error: cannot close\n/s });
 });
+
+test("--dev warns of hosts that the application loads itself", async (t) => {
+  const dir = project({
+    "tasks.js": `
+      const { App } = require("pinfold");
+      process.env.PINFOLD_HOSTS = "${hosts}";
+      new App("/dotenv").task("ping", () => {});`,
+  });
+  const args = ["work", "tasks.js", "--processes", "1", "--dev", "--hosts", "127.0.0.1:0"];
+  const child = start(t, dir, program, args, "pipe");
+  let log = "";
+  for await (const line of createInterface(child.stderr)) {
+    log += `${line}\n`;
+    if (line.includes(" ready ")) break;
+  }
+  assert.match(log, new RegExp(`names other servers.*${hosts}`));
+});

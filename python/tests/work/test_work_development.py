@@ -44,6 +44,16 @@ def test_each_dev_server_has_a_console_with_its_own_password(tmp_path: Path) -> 
         assert first.stop() == second.stop() == 0
 
 
+def test_dev_warns_of_hosts_that_the_application_loads_itself(tmp_path: Path, hosts: str) -> None:
+    dotenv = f"import os\nos.environ['PINFOLD_HOSTS'] = {hosts!r}\n"
+    for prefix, expected in [(dotenv, [hosts]), ("", [])]:
+        (tmp_path / "tasks.py").write_text(f"{prefix}{APP}app.task(lambda: 1, name='one')")
+        with supervise(tmp_path, "127.0.0.1:0", "-p1", "--dev") as supervisor:
+            supervisor.wait_for("INFO ready")
+            assert supervisor.find(r'names other servers.* hosts="?([^"\s]+)') == expected
+            assert supervisor.stop() == 0
+
+
 def test_reload_follows_the_sources_and_keeps_the_jobs(tmp_path: Path) -> None:
     source = "@app.task\ndef version():\n    return settings.VERSION\n"
     (tmp_path / "tasks.py").write_text(f"{APP}from shop import settings\n{source}")

@@ -86,7 +86,8 @@ impl ClientSettings {
         lookup: impl Fn(&str) -> Option<String>,
     ) -> Result<(Option<String>, ClientSettings), Error> {
         // The supervisor knows its own override. It needs the App's hosts to warn if they differ.
-        let overridden = non_empty(lookup(WORK_HOSTS)).and(self.own_hosts());
+        let configured = self.own_hosts().or_else(|| non_empty(lookup("PINFOLD_HOSTS")));
+        let overridden = non_empty(lookup(WORK_HOSTS)).and(configured);
         let hosts = overridden.or(self.complete(&lookup)?);
         self.0.retain(|name, value| name != "hosts" && !value.is_null());
         Ok((hosts, self))

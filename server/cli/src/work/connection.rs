@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use pinfold_client::settings::text;
 use pinfold_client::{Client, ClientBuilder, Error, ErrorKind};
 use pinfold_recipes::{AppWorker, HostHandle, TaskQueue};
 use tokio::time::{sleep, timeout};
@@ -34,6 +35,7 @@ impl QueueConnection {
         app: Box<AppDefinition>,
     ) -> Result<QueueConnection, Failure> {
         let mut options = arguments.session.options()?;
+        let requested_hosts = options.hosts.clone();
         if let Some(hosts) = hosts.or(app.hosts.as_deref()) {
             hosts.clone_into(&mut options.hosts);
         }
@@ -48,7 +50,12 @@ impl QueueConnection {
                     .to_owned(),
             ));
         }
-        let is_other = |own: &str| own.replace("localhost", "127.0.0.1") != options.hosts;
+        // The application also inherits the `PINFOLD_HOSTS` on which the server was told to listen.
+        // That can differ from the server's address, for example if its port is 0.
+        let is_other = |own: &str| {
+            let own = text::hosts(own).unwrap_or_else(|_| own.to_owned());
+            own != requested_hosts && own.replace("localhost", "127.0.0.1") != options.hosts
+        };
         if arguments.dev && app.hosts.as_deref().is_some_and(is_other) {
             tracing::warn!(
                 hosts = app.hosts,
