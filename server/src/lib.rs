@@ -74,29 +74,33 @@ mod bootstrap;
 pub mod config;
 mod connection;
 pub mod embedded;
-#[doc(hidden)]
-pub mod environment;
 mod error;
 mod listener;
-#[doc(hidden)] // Only exported for the offline commands of the `pinfold` program.
-pub mod log_store;
 mod message;
 mod peers;
 mod pipeline;
-#[cfg(feature = "fuzz")]
-#[doc(hidden)]
-pub mod probe;
 mod security;
 mod shared;
-#[cfg(feature = "simulation")]
-#[doc(hidden)]
-pub mod simulation;
 mod statistics;
 
 pub use config::Config;
-#[doc(hidden)] // Exported because release 4478510d did.
-pub use connection::watches;
 pub use embedded::{Builder, Server};
 pub use error::ServerError;
+
+// The remaining exports serve Pinfold's own crates, or programs written for an earlier release.
+
+#[doc(hidden)]
+pub mod environment;
+#[doc(hidden)] // Only exported for the offline commands of the `pinfold` program.
+pub mod log_store;
+#[cfg(feature = "fuzz")]
+#[doc(hidden)]
+pub mod probe;
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub mod simulation;
+
+#[doc(hidden)] // Exported because release 0.1.1 did.
+pub use connection::watches;
 #[doc(hidden)] // Only exported for the metrics of the `pinfold` program.
 pub use statistics::exposition;

@@ -68,21 +68,12 @@ mod connector;
 mod error;
 mod event;
 mod hosts;
-#[doc(hidden)]
-pub mod internal;
 mod options;
 mod pending;
-#[cfg(feature = "fuzz")]
-#[doc(hidden)]
-pub mod probe;
 mod request;
 mod sasl;
 mod session;
-#[doc(hidden)]
-pub mod settings;
 mod shared;
-#[doc(hidden)]
-pub mod simulation;
 mod sink;
 mod stream;
 mod tls;
@@ -103,3 +94,15 @@ pub use sasl::Sasl;
 pub use sink::Sink;
 pub use stream::four_letter::four_letter_word;
 pub use tls::{Tls, Verify};
+
+// The remaining exports serve Pinfold's own crates, or programs written for an earlier release.
+
+#[doc(hidden)]
+pub mod internal;
+#[cfg(feature = "fuzz")]
+#[doc(hidden)]
+pub mod probe;
+#[doc(hidden)]
+pub mod settings;
+#[doc(hidden)]
+pub mod simulation;

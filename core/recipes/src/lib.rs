@@ -69,16 +69,10 @@
 pub mod app;
 mod base;
 mod data;
-#[doc(hidden)]
-pub mod internal;
 mod lock;
-#[doc(hidden)]
-pub mod outbox;
 mod queue;
 mod tasks;
 
-#[doc(hidden)]
-pub use base::guard::wait_for_safety_margin;
 pub use base::payload::{MAX_PAYLOAD, from_json, max_payload, to_json};
 pub use data::cache::{CacheEvent, CachedNode, NodeCache, TreeCache};
 pub use data::counter::Counter;
@@ -100,22 +94,16 @@ pub use queue::items::{DEFAULT_PRIORITY, LAST_PRIORITY, QueueItem};
 pub use queue::locking_queue::{Consumption, LockingQueue};
 pub use queue::queue::{PriorityQueue, Queue};
 pub use tasks::claim::claim::Claim;
-#[doc(hidden)]
-pub use tasks::handles::batch::JobBatch;
 pub use tasks::handles::progress::{Progress, TaskProgress};
 pub use tasks::handles::queue::purge::PurgeOptions;
 pub use tasks::handles::queue::{TaskQueue, submit};
 pub use tasks::handles::results::{Results, TaskResult};
 pub use tasks::handles::schedules::Schedules;
 pub use tasks::handles::schedules::declared::DeclaredSchedule;
-#[doc(hidden)]
-pub use tasks::handles::schedules::undeclared::ScheduleInfo;
 pub use tasks::master::assignment_request::{FreeWorker, Question};
 pub use tasks::master::event::MasterEvent;
 pub use tasks::master::master::{Master, MasterBuilder, MasterOptions};
 pub use tasks::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingTask, WorkerLoad};
-#[doc(hidden)]
-pub use tasks::model::job_key::job_key;
 pub use tasks::model::offers::{HANDOVER_TIMEOUT, OFFER_TIMEOUT};
 pub use tasks::model::options::TaskOptions;
 pub use tasks::model::options::key_policy::KeyUntil;
@@ -124,27 +112,15 @@ pub use tasks::model::schedule::definition::Overlap;
 pub use tasks::model::schedule::definition::{MAX_SCHEDULED_PAYLOAD, Schedule, ScheduleDefinition};
 pub use tasks::model::schedule::due::{MAX_CATCH_UP, MIN_EVERY_MS, MissedTimes, Timing};
 pub use tasks::model::schedule::record::ScheduleStatus;
-#[doc(hidden)]
-pub use tasks::model::task::TaskState as TaskPlace;
 pub use tasks::model::task::TaskState;
-#[doc(hidden)]
-pub use tasks::model::workflow::WorkflowCounts;
 pub use tasks::operations::dead_letter::DeadLetter;
-#[doc(hidden)]
-pub use tasks::operations::identity::default_id;
 pub use tasks::operations::metrics::QueueReport;
 pub use tasks::operations::metrics::{Latency, QueueCounts, QueueMetrics};
 pub use tasks::operations::retry::RetryOutcome;
-#[doc(hidden)]
-pub use tasks::operations::settlement::FAILED_ATTEMPT;
 pub use tasks::operations::settlement::Failure;
 pub use tasks::operations::status::TaskStatus;
 pub use tasks::operations::submission::SubmittedTask;
 pub use tasks::record::MAX_KEY;
-#[doc(hidden)]
-pub use tasks::record::call_receipt::CallReceipts as Receipts;
-#[doc(hidden)]
-pub use tasks::record::error_type::error_type_of;
 pub use tasks::record::function_control::{FunctionControl, FunctionLimit};
 pub use tasks::record::key_limit::KeyLimit;
 pub use tasks::record::links::MAX_INPUTS;
@@ -153,24 +129,52 @@ pub use tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DEFAULT_START_TO_CLOSE_MS, MAX_PROGRESS, TaskId,
     UNLIMITED_ATTEMPTS,
 };
-#[doc(hidden)]
-pub use tasks::runner::AppHost;
-#[doc(hidden)]
-pub use tasks::runner::worker::{AppWorker, AppWorkerBuilder};
-#[doc(hidden)]
-pub use tasks::worker::assignment::InHand;
 pub use tasks::worker::assignment::{
     Assignment, FailedAttempt, TaskRef, WorkerEvent, WorkerOptions,
 };
 pub use tasks::worker::details::AttemptDetails;
 pub use tasks::worker::functions::Functions;
 pub use tasks::worker::handler::Handler;
-#[doc(hidden)]
-pub use tasks::worker::host::HostHandle;
 pub use tasks::worker::host::supervision::AttemptTerms;
-#[doc(hidden)]
-pub use tasks::worker::outcome::HandlerOutcome;
 pub use tasks::worker::table::Handover;
 pub use tasks::worker::worker::Worker;
+
+// The remaining exports serve Pinfold's own crates, or programs written for an earlier release.
+
+#[doc(hidden)]
+pub mod internal;
+#[doc(hidden)]
+pub mod outbox;
+
+#[doc(hidden)]
+pub use base::guard::wait_for_safety_margin;
+#[doc(hidden)]
+pub use tasks::handles::batch::JobBatch;
+#[doc(hidden)]
+pub use tasks::handles::schedules::undeclared::ScheduleInfo;
+#[doc(hidden)]
+pub use tasks::model::job_key::job_key;
+#[doc(hidden)]
+pub use tasks::model::task::TaskState as TaskPlace;
+#[doc(hidden)]
+pub use tasks::model::workflow::WorkflowCounts;
+#[doc(hidden)]
+pub use tasks::operations::identity::default_id;
+#[doc(hidden)]
+pub use tasks::operations::settlement::FAILED_ATTEMPT;
+#[doc(hidden)]
+pub use tasks::record::call_receipt::CallReceipts as Receipts;
+#[doc(hidden)]
+pub use tasks::record::error_type::error_type_of;
+#[doc(hidden)]
+pub use tasks::runner::AppHost;
+#[doc(hidden)]
+pub use tasks::runner::worker::{AppWorker, AppWorkerBuilder};
+#[doc(hidden)]
+pub use tasks::worker::assignment::InHand;
+#[doc(hidden)]
+pub use tasks::worker::host::HostHandle;
+#[doc(hidden)]
+pub use tasks::worker::outcome::HandlerOutcome;
 #[doc(hidden)]
 pub use tasks::{inspect, memory as testing};

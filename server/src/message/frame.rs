@@ -35,13 +35,13 @@ pub(crate) enum Frame {
     Forward(Forward),
     /// The IDs of all sessions that the sender may answer under its next lease.
     ConnectedSessions(Vec<i64>),
-    /// The report that is exchanged with releases up to 4478510d instead of
+    /// The report that is exchanged with releases up to 0.1.1 instead of
     /// [`Frame::ConnectedSessions`].
     ActiveSessions {
         /// The IDs of at least those sessions that were active since the previous report.
         sessions: Vec<i64>,
         /// Whether the sender has [`Capability::WideCounters`](super::Capability::WideCounters).
-        /// 4478510d announces this with a final ID of 0, which no session has.
+        /// 0.1.1 announces this with a final ID of 0, which no session has.
         has_wide_counters: bool,
     },
     /// The start of a snapshot transfer.

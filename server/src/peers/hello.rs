@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The body holds the responder's capabilities in a welcome, and otherwise its cluster's initial
-//! members, if any. Releases up to 4478510d send a welcome without a body and ignore the body of
+//! members, if any. Releases up to 0.1.1 send a welcome without a body and ignore the body of
 //! ours. They use its number to announce [`Capability::ConfiguredMembers`].
 
 use std::io;

@@ -602,8 +602,7 @@ pub(crate) struct WorkerHead {
     /// Whether the worker can run tasks that have links to other tasks.
     #[serde(rename = "links", default, skip_serializing_if = "is_default")]
     pub(crate) runs_links: bool,
-    /// The highest version of links that the worker can run. Release 4478510d sets only
-    /// `runs_links`.
+    /// The highest version of links that the worker can run. Release 0.1.1 sets only `runs_links`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) links_version: u32,
     /// Whether the worker runs each suspect in a process of its own. The master then does not keep
