@@ -198,6 +198,7 @@ impl AppWorker {
     pub async fn stop(mut self) -> Result<(), Error> {
         self.resign();
         self.worker.request_stop();
+
         let give_up = self.worker.wait_to_give_up();
         let stop = async {
             let resigned = self.master.await.unwrap_or(Ok(()));
@@ -254,10 +255,12 @@ async fn drain_within(worker: &Worker, grace: Duration, stragglers: Stragglers) 
     if drain(grace).await {
         return true;
     }
+
     let has_interrupted = worker.host().interrupt_handlers("the worker is stopping");
     if stragglers != Stragglers::Awaited {
         return has_interrupted && drain(CLEANUP_TIME).await;
     }
+
     if timeout(CLEANUP_TIME, worker.host().wait_for_handlers()).await.is_err() {
         tracing::warn!(
             worker = worker.id(),

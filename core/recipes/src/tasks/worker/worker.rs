@@ -84,6 +84,7 @@ impl Worker {
         let client = &client.living();
         let head = WorkerHead { handles_marks: is_for_app, ..options.head(options.capacity) };
         let registered = register(client, &layout, &id, &head).await?;
+
         let events = Arc::new(EventQueue::new());
         let held_tasks =
             Arc::new(HeldTasks::new(options.capacity, Prefetch::new(client.options())));
@@ -91,6 +92,7 @@ impl Worker {
         let (stop, stopped) = watch::channel(false);
         let (demand, demand_rx) = watch::channel(Demand::default());
         let (published_tx, published) = watch::channel(Demand::default());
+
         let settler = Settler {
             held_tasks: Arc::clone(&held_tasks),
             current: current.clone(),
@@ -110,6 +112,7 @@ impl Worker {
             owns_pause_marker: AtomicBool::new(false),
             has_own_master: is_for_app,
         };
+
         let host = Arc::new(HostHandle { layout, id, events, held_tasks, settlements, current });
         if is_for_app {
             host.outlast_outages();

@@ -160,6 +160,7 @@ impl WorkerLoop {
             never = held_tasks.enforce_time_limits(&id) => match never {},
             never = held_tasks.watch_handlers(&settlements) => match never {},
         };
+
         if *stopped.borrow() || self.is_leaving() {
             held_tasks.warn_if_unconfirmed(&id);
         }
@@ -169,6 +170,7 @@ impl WorkerLoop {
             // If this fails, the marker is deleted when the session ends.
             drop(self.finish_shutdown(retry_on_disconnect(&self.client, remove)).await);
         }
+
         self.events.close();
         match outcome {
             Err(error) if error.kind() == Closed => Ok(()),
@@ -279,6 +281,7 @@ impl WorkerLoop {
         let capacity = if accepts { *self.held_tasks.usable.borrow() } else { 0 };
         let id = &self.options.id;
         let head = self.head(capacity);
+
         let mut backoff = Backoff::with_max_delay(Duration::from_millis(100));
         loop {
             let attempt = async {
@@ -296,6 +299,7 @@ impl WorkerLoop {
                 Ok(registration) => return Ok(registration),
                 Err(_) => {}
             }
+
             match self.client.state() {
                 SessionState::Expired => {
                     let next = next_session(&self.client).await?;
@@ -318,6 +322,7 @@ impl WorkerLoop {
                 self.held_tasks.update(|table| table.remove(&task));
             }
             self.held_tasks.wait_until(|table| !table.is_settling()).await;
+
             let mut backoff = Backoff::new();
             loop {
                 match self.return_tasks(registration).await {

@@ -71,7 +71,7 @@ impl WorkerLoop {
             }
             let stopped = self.held_tasks.wait_for(|table| {
                 let stopped = table.take_interrupted();
-                (stopped.is_some() || !table.has_interrupted()).then_some(stopped)
+                if stopped.is_some() || !table.has_interrupted() { Some(stopped) } else { None }
             });
             let Some(StoppedTask { held_task, client, settlement }) = stopped.await else {
                 continue;

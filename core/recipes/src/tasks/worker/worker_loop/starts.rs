@@ -83,8 +83,10 @@ impl StartWriter {
         // A task that waits for the record may only run if its assignment is unchanged, so the
         // multi checks it. A handler that has already been called needs no check.
         let ((checked, mut ops), mut keys) = held_tasks.read(|table| {
-            let is_due = table.needs_start_record();
-            is_due.then(|| (check_starting(client, table), table.unrecorded().collect::<Vec<_>>()))
+            if !table.needs_start_record() {
+                return None;
+            }
+            Some((check_starting(client, table), table.unrecorded().collect::<Vec<_>>()))
         })?;
         keys.extend_from_slice(&checked);
         keys.sort_unstable();
