@@ -43,6 +43,8 @@ pub(crate) fn check_payload(client: &Client, what: impl Display, data: &[u8]) ->
 }
 
 /// Encodes a record as a single-line JSON header followed by the body.
+// Other crates reuse an instance of a generic function only if it is never inlined.
+#[inline(never)]
 pub(crate) fn encode<H: Serialize>(head: &H, body: &[u8]) -> Bytes {
     let mut record = Vec::with_capacity(TYPICAL_HEADER_BYTES + body.len());
     // Headers are plain structs of numbers and strings, so serialization cannot fail.
@@ -54,6 +56,7 @@ pub(crate) fn encode<H: Serialize>(head: &H, body: &[u8]) -> Bytes {
 
 /// Splits a record into its header and body, without copying the body. Returns a description of the
 /// problem if the record is malformed.
+#[inline(never)]
 pub(crate) fn decode<H: DeserializeOwned>(data: &Bytes) -> Result<(H, Bytes), String> {
     let (head, body) = split(data)?;
     Ok((serde_json::from_str(head).map_err(|error| format!("not a record: {error}"))?, body))

@@ -1,6 +1,7 @@
 //! The queue of contenders under one parent znode. Locks, semaphores and elections are built on it.
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::internal::bind_writes;
 use pinfold_client::{Client, Error};
@@ -57,10 +58,12 @@ impl LockQueue {
 
     /// Joins the queue and waits, without a time limit, to become a holder. Dropping the future
     /// leaves the queue.
-    pub(crate) async fn acquire(&self, mode: Mode, data: Bytes) -> Result<Hold, Error> {
-        let mut contender = self.enter(mode, data.clone()).await?;
-        contender.wait_until_unblocked().await?;
-        self.hold(contender, data).await
+    pub(crate) fn acquire(&self, mode: Mode, data: Bytes) -> BoxFuture<'_, Result<Hold, Error>> {
+        Box::pin(async move {
+            let mut contender = self.enter(mode, data.clone()).await?;
+            contender.wait_until_unblocked().await?;
+            self.hold(contender, data).await
+        })
     }
 
     /// Joins the queue and returns a hold if no other contender blocks it. Otherwise leaves the

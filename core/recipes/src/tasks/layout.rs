@@ -43,6 +43,7 @@ pub(crate) mod listing;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use percent_encoding::percent_decode_str;
 use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error};
@@ -286,40 +287,43 @@ impl Layout {
     }
 
     /// Creates the root, its ancestors and the queue's parent znodes if they do not exist.
-    pub(crate) async fn prepare(&self, client: &Client) -> Result<(), Error> {
-        self.expire_acl();
-        let listing = client.get_children(self.root());
-        let creator = self.creator(client).await?;
-        let existing: Vec<String> = match listing.await {
-            Ok((names, _)) => names.iter().map(|name| self.path(&[name])).collect(),
-            Err(error) if error.is(NoNode) => {
-                creator.create_missing_path(client, self.root()).await?;
-                Vec::new()
-            }
-            Err(error) if error.is(NoAuth) => {
-                // This fails if the server hides the root, whose ACL the parents could not inherit.
-                creator.create_path(client, self.root()).await?;
-                Vec::new()
-            }
-            Err(error) => return Err(error),
-        };
+    pub(crate) fn prepare<'a>(&'a self, client: &'a Client) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            self.expire_acl();
+            let listing = client.get_children(self.root());
+            let creator = self.creator(client).await?;
+            let existing: Vec<String> = match listing.await {
+                Ok((names, _)) => names.iter().map(|name| self.path(&[name])).collect(),
+                Err(error) if error.is(NoNode) => {
+                    creator.create_missing_path(client, self.root()).await?;
+                    Vec::new()
+                }
+                Err(error) if error.is(NoAuth) => {
+                    // This fails if the server hides the root, whose ACL the parents could not
+                    // inherit.
+                    creator.create_path(client, self.root()).await?;
+                    Vec::new()
+                }
+                Err(error) => return Err(error),
+            };
 
-        // If the root was missing, another client may have created it with an ACL.
-        let creator = self.creator(client).await?;
-        // `Numbering` relies on `tasks` being older than `assign`, `results` and `dead`.
-        let mut parents = vec![
-            self.master(),
-            self.workers(),
-            self.tasks(),
-            self.assign(),
-            self.results(),
-            self.dead(),
-            self.progress(),
-            self.keys(),
-            self.submitters(),
-        ];
-        parents.retain(|parent| !existing.contains(parent));
-        creator.ensure_znodes(client, &parents).await
+            // If the root was missing, another client may have created it with an ACL.
+            let creator = self.creator(client).await?;
+            // `Numbering` relies on `tasks` being older than `assign`, `results` and `dead`.
+            let mut parents = vec![
+                self.master(),
+                self.workers(),
+                self.tasks(),
+                self.assign(),
+                self.results(),
+                self.dead(),
+                self.progress(),
+                self.keys(),
+                self.submitters(),
+            ];
+            parents.retain(|parent| !existing.contains(parent));
+            creator.ensure_znodes(client, &parents).await
+        })
     }
 
     /// Creates the parent znode of a worker's assignments if it does not exist.

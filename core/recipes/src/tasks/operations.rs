@@ -1,6 +1,9 @@
 //! The reads and writes that concern one task or one batch, such as a submission or a settlement.
 //!
 //! The actors and the handles share them.
+//!
+//! The largest operations return a `BoxFuture`. An `async fn` would be compiled again in each crate
+//! that awaits it: the server, the bindings and the command line.
 
 pub(crate) mod aliases;
 pub(crate) mod call_receipts;

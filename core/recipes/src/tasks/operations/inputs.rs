@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error};
@@ -105,45 +105,48 @@ impl LatestStep {
 ///
 /// An `after` input that has succeeded and been deleted is removed from the tasks, because the
 /// queue may not remember its success for as long as they wait.
-pub(crate) async fn check_inputs(
-    client: &Client,
-    layout: &Layout,
-    tasks: &mut [(TaskHead, Bytes)],
-) -> Result<(), Error> {
-    if !tasks.iter().any(|(head, _)| head.options.links.has_dependencies()) {
-        return Ok(());
-    }
-
-    let mut client = client.clone();
-    let mut backoff = Backoff::new();
-    loop {
-        let mut expired = Vec::new();
-        let check = async {
-            let marker = client.exists(&layout.keep_ids());
-            let missing = find_missing(&client, layout, tasks, &mut expired).await?;
-            if missing.is_none() && marker.await?.is_none() {
-                keep_ids(&client, layout).await?;
-            }
-            Ok(missing)
-        };
-
-        match Box::pin(check).await {
-            Ok(Some(input)) => {
-                return Err(invalid_argument(missing_input(input)).with_path(layout.root()));
-            }
-            Ok(None) => {
-                if !expired.is_empty() {
-                    for (head, _) in tasks.iter_mut() {
-                        head.options.links = head.options.links.without_after(&expired);
-                    }
-                }
-                return Ok(());
-            }
-            // A client may have permission to submit tasks without permission to read the queue.
-            Err(error) if classify(&error) == ErrorClass::Rejected => return Ok(()),
-            Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
+pub(crate) fn check_inputs<'a>(
+    client: &'a Client,
+    layout: &'a Layout,
+    tasks: &'a mut [(TaskHead, Bytes)],
+) -> BoxFuture<'a, Result<(), Error>> {
+    Box::pin(async move {
+        if !tasks.iter().any(|(head, _)| head.options.links.has_dependencies()) {
+            return Ok(());
         }
-    }
+
+        let mut client = client.clone();
+        let mut backoff = Backoff::new();
+        loop {
+            let mut expired = Vec::new();
+            let check = async {
+                let marker = client.exists(&layout.keep_ids());
+                let missing = find_missing(&client, layout, tasks, &mut expired).await?;
+                if missing.is_none() && marker.await?.is_none() {
+                    keep_ids(&client, layout).await?;
+                }
+                Ok(missing)
+            };
+
+            match Box::pin(check).await {
+                Ok(Some(input)) => {
+                    return Err(invalid_argument(missing_input(input)).with_path(layout.root()));
+                }
+                Ok(None) => {
+                    if !expired.is_empty() {
+                        for (head, _) in tasks.iter_mut() {
+                            head.options.links = head.options.links.without_after(&expired);
+                        }
+                    }
+                    return Ok(());
+                }
+                // A client may have permission to submit tasks without permission to read the
+                // queue.
+                Err(error) if classify(&error) == ErrorClass::Rejected => return Ok(()),
+                Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
+            }
+        }
+    })
 }
 
 /// Returns a missing input. Adds the `after` inputs that have succeeded and been deleted to

@@ -5,7 +5,7 @@
 //! have missed it.
 
 use bytes::Bytes;
-use futures::future::{Either, FutureExt, try_join_all};
+use futures::future::{BoxFuture, Either, FutureExt, try_join_all};
 use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error, Stat};
 
@@ -103,57 +103,59 @@ impl StartRecord {
 ///
 /// # Errors
 /// Returns an error if a read fails.
-pub(crate) async fn locate(
-    client: &Client,
-    layout: &Layout,
-    task: &TaskId,
-) -> Result<Option<Location>, Error> {
-    // The server answers in order, so the reads follow the `sync`.
-    let mut synced = Some(client.sync(layout.root()));
-    let mut workers = Vec::new();
-    let mut pass = 0;
-    loop {
-        let is_exact = pass >= FIRST_EXACT_PASS;
-        if !is_exact && workers.len() > MAX_PROBED_SINGLY {
-            workers = possible_holders(client, layout, task, workers).await?;
-        }
+pub(crate) fn locate<'a>(
+    client: &'a Client,
+    layout: &'a Layout,
+    task: &'a TaskId,
+) -> BoxFuture<'a, Result<Option<Location>, Error>> {
+    Box::pin(async move {
+        // The server answers in order, so the reads follow the `sync`.
+        let mut synced = Some(client.sync(layout.root()));
+        let mut workers = Vec::new();
+        let mut pass = 0;
+        loop {
+            let is_exact = pass >= FIRST_EXACT_PASS;
+            if !is_exact && workers.len() > MAX_PROBED_SINGLY {
+                workers = possible_holders(client, layout, task, workers).await?;
+            }
 
-        let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
-        let waiting = if pass == 0 && client.options().in_flight_limit >= FIRST_PASS_REQUESTS {
-            // This read needs no stat first, unless the session has other transfers. It is sent
-            // last, so a client with a lower `in_flight_limit` would always reject it.
-            Either::Left(bulk::get(client, &layout.task(task)).map(none_if_missing))
-        } else {
-            Either::Right(read_record(client, layout.task(task), is_exact))
-        };
-        let parents = client.get_children(&layout.assign());
-        let later = find_after_waiting(client, layout, task, &workers, is_exact).await;
+            let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
+            let waiting = if pass == 0 && client.options().in_flight_limit >= FIRST_PASS_REQUESTS {
+                // This read needs no stat first, unless the session has other transfers. It is sent
+                // last, so a client with a lower `in_flight_limit` would always reject it.
+                Either::Left(bulk::get(client, &layout.task(task)).map(none_if_missing))
+            } else {
+                Either::Right(read_record(client, layout.task(task), is_exact))
+            };
+            let parents = client.get_children(&layout.assign());
+            let later = find_after_waiting(client, layout, task, &workers, is_exact).await;
 
-        if let Some(synced) = synced.take() {
-            // A missing root only means that the queue has no tasks.
-            none_if_missing(synced.await)?;
-        }
-        if let Some((data, stat)) = waiting.await? {
-            return Ok(Some(Location::Waiting(data, stat)));
-        }
-        if let Some(found) = later? {
-            return Ok(Some(found));
-        }
+            if let Some(synced) = synced.take() {
+                // A missing root only means that the queue has no tasks.
+                none_if_missing(synced.await)?;
+            }
+            if let Some((data, stat)) = waiting.await? {
+                return Ok(Some(Location::Waiting(data, stat)));
+            }
+            if let Some(found) = later? {
+                return Ok(Some(found));
+            }
 
-        // The task can move between the reads. It is only known to be missing if it has not
-        // returned to the queue during this pass, and the pass has covered every worker.
-        let mut listed = none_if_missing(parents.await)?.unwrap_or_default().0;
-        if let Some(watched) = watched
-            && let (None, mut watch) = watched.await?
-            && watch.try_next().is_none()
-            && listed.iter().all(|worker| workers.binary_search(worker).is_ok())
-        {
-            return Ok(None);
+            // The task can move between the reads. It is only known to be missing if it has not
+            // returned to the queue during this pass, and the pass has covered every worker.
+            let mut listed = none_if_missing(parents.await)?.unwrap_or_default().0;
+            if let Some(watched) = watched
+                && let (None, mut watch) = watched.await?
+                && watch.try_next().is_none()
+                && listed.iter().all(|worker| workers.binary_search(worker).is_ok())
+            {
+                return Ok(None);
+            }
+            listed.sort_unstable();
+            workers = listed;
+            pass = pass.saturating_add(1);
         }
-        listed.sort_unstable();
-        workers = listed;
-        pass = pass.saturating_add(1);
-    }
+    })
 }
 
 /// Returns those of `workers` that may have an assignment of `task`.

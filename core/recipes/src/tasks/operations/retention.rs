@@ -10,6 +10,7 @@ pub(crate) mod records;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp};
@@ -51,36 +52,43 @@ pub(crate) struct RetentionSweep {
 
 impl RetentionSweep {
     /// Deletes a task's result or dead letter. Returns `false` if it does not exist.
-    pub(crate) async fn forget(&self, task: &TaskId, kind: RecordKind) -> Result<bool, Error> {
-        let path = kind.path(&self.layout, task);
-        let guard_count = usize::from(self.check.is_some());
-        let mut reply_lost = false;
-        let mut backoff = Backoff::new();
-        loop {
-            // If the record is missing after a lost reply, report success. The record was deleted
-            // either by this call or by another client.
-            let ops = retry_on_disconnect(&self.client, || self.ops(&path, task)).await?;
-            let Some((ops, key)) = ops else { return Ok(reply_lost) };
-            self.record_discards(kind, std::slice::from_ref(task)).await?;
-            let len = ops.len();
-            match self.client.multi(ops).await {
-                Ok(_) => {
-                    if let Some(key) = key {
-                        key.applied();
+    pub(crate) fn forget<'a>(
+        &'a self,
+        task: &'a TaskId,
+        kind: RecordKind,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            let path = kind.path(&self.layout, task);
+            let guard_count = usize::from(self.check.is_some());
+            let mut reply_lost = false;
+            let mut backoff = Backoff::new();
+            loop {
+                // If the record is missing after a lost reply, report success. The record was
+                // deleted either by this call or by another client.
+                let ops = retry_on_disconnect(&self.client, || self.ops(&path, task)).await?;
+                let Some((ops, key)) = ops else { return Ok(reply_lost) };
+                self.record_discards(kind, std::slice::from_ref(task)).await?;
+                let len = ops.len();
+                match self.client.multi(ops).await {
+                    Ok(_) => {
+                        if let Some(key) = key {
+                            key.applied();
+                        }
+                        return Ok(true);
                     }
-                    return Ok(true);
-                }
-                Err(error)
-                    if error.op_index() >= Some(guard_count) && is_conflict(&error, len, &key) =>
-                {
-                    backoff.wait().await;
-                }
-                Err(error) => {
-                    backoff.retry_on_disconnect(&self.client, error).await?;
-                    reply_lost = true;
+                    Err(error)
+                        if error.op_index() >= Some(guard_count)
+                            && is_conflict(&error, len, &key) =>
+                    {
+                        backoff.wait().await;
+                    }
+                    Err(error) => {
+                        backoff.retry_on_disconnect(&self.client, error).await?;
+                        reply_lost = true;
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Returns the operations that delete the record and its idempotence key, or `None` if the

@@ -12,7 +12,7 @@ mod stopping;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
@@ -111,7 +111,7 @@ pub(crate) async fn retry_many(
             Ok(causes) => Ok(retry.outcome(task, causes)),
             // A task that the server rejects must not hold back the others.
             Err(error) if tasks.len() > 1 && classify(error) == ErrorClass::Rejected => {
-                let alone = Box::pin(retry.run(std::slice::from_ref(task))).await;
+                let alone = retry.run(std::slice::from_ref(task)).await;
                 alone.map(|causes| retry.outcome(task, &causes))
             }
             Err(error) => Err(error.clone()),
@@ -146,22 +146,25 @@ impl<'a> Retry<'a> {
         }
     }
 
-    async fn run(&mut self, tasks: &[TaskId]) -> Result<Causes, Error> {
-        // The caller may have learned of the failure from another server.
-        self.sync().await?;
+    fn run<'f>(&'f mut self, tasks: &'f [TaskId]) -> BoxFuture<'f, Result<Causes, Error>> {
+        Box::pin(async move {
+            // The caller may have learned of the failure from another server.
+            self.sync().await?;
 
-        // These tasks come first. One whose handler ends meanwhile gets a dead letter, which
-        // `find_causes` then reads.
-        self.revive_stopping(tasks)
-            .await
-            .map_err(|error| after_partial_write(error, !self.revived.is_empty()))?;
+            // These tasks come first. One whose handler ends meanwhile gets a dead letter, which
+            // `find_causes` then reads.
+            self.revive_stopping(tasks)
+                .await
+                .map_err(|error| after_partial_write(error, !self.revived.is_empty()))?;
 
-        let causes = self.find_causes(tasks).await?;
-        let candidate = |(task, origin)| RetryCandidate { task, motive: Motive::Origin(origin) };
-        let origins = causes.origins().into_iter().map(candidate).collect();
-        let revived = self.revive(origins).await;
-        let has_written = self.is_reply_lost || !self.revived.is_empty();
-        revived.map(|()| causes).map_err(|error| after_partial_write(error, has_written))
+            let causes = self.find_causes(tasks).await?;
+            let candidate =
+                |(task, origin)| RetryCandidate { task, motive: Motive::Origin(origin) };
+            let origins = causes.origins().into_iter().map(candidate).collect();
+            let revived = self.revive(origins).await;
+            let has_written = self.is_reply_lost || !self.revived.is_empty();
+            revived.map(|()| causes).map_err(|error| after_partial_write(error, has_written))
+        })
     }
 
     fn outcome(&self, task: &TaskId, causes: &Causes) -> RetryOutcome {

@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{ConnectionLoss, NoAuth, Unimplemented};
 use pinfold_client::{AddWatchMode, Client, Error, ReadOp, Stat};
@@ -40,6 +41,9 @@ pub(crate) const MAX_RETRY_DELAY: Duration = Duration::from_millis(50);
 pub(crate) type Place = (TaskState, String);
 
 type Read = Result<(Bytes, Stat), Error>;
+
+/// Tasks, each with the place where it was last seen.
+type ListedTasks = Vec<(TaskId, Place)>;
 
 /// A cursor over the tasks in some places, in the order of their IDs.
 ///
@@ -140,72 +144,76 @@ impl<'a> Scan<'a> {
         self.set_workers(listed).map(drop)
     }
 
-    /// Returns the next tasks, each with the place where it was last seen, or `None` at the end.
-    pub(crate) async fn next_page(&mut self) -> Result<Option<Vec<(TaskId, Place)>>, Error> {
-        loop {
-            if !self.numbers.is_empty()
-                && let Some(only) = &self.only
-            {
-                let mut rest = only.range(self.numbers.clone()).copied();
-                let Some(first) = rest.next() else { return Ok(None) };
-                self.numbers = first..rest.next_back().unwrap_or(first) + 1;
-            }
-            if self.numbers.is_empty() {
-                return Ok(None);
-            }
+    /// Returns the next tasks, or `None` at the end.
+    pub(crate) fn next_page(&mut self) -> BoxFuture<'_, Result<Option<ListedTasks>, Error>> {
+        Box::pin(async move {
+            loop {
+                if !self.numbers.is_empty()
+                    && let Some(only) = &self.only
+                {
+                    let mut rest = only.range(self.numbers.clone()).copied();
+                    let Some(first) = rest.next() else { return Ok(None) };
+                    self.numbers = first..rest.next_back().unwrap_or(first) + 1;
+                }
+                if self.numbers.is_empty() {
+                    return Ok(None);
+                }
 
-            let Page { tasks, numbers, .. } = self.list_exactly().await?;
-            if self.is_descending {
-                self.numbers.end = numbers.start;
-            } else {
-                self.numbers.start = numbers.end;
-            }
+                let Page { tasks, numbers, .. } = self.list_exactly().await?;
+                if self.is_descending {
+                    self.numbers.end = numbers.start;
+                } else {
+                    self.numbers.start = numbers.end;
+                }
 
-            let is_wanted = |number: u64| {
-                numbers.contains(&number) && self.only.iter().all(|only| only.contains(&number))
-            };
-            let mut page: Vec<_> =
-                tasks.into_iter().filter(|(task, _)| is_wanted(task.sequence())).collect();
-            if self.is_descending {
-                page.reverse();
+                let is_wanted = |number: u64| {
+                    numbers.contains(&number) && self.only.iter().all(|only| only.contains(&number))
+                };
+                let mut page: Vec<_> =
+                    tasks.into_iter().filter(|(task, _)| is_wanted(task.sequence())).collect();
+                if self.is_descending {
+                    page.reverse();
+                }
+                if !page.is_empty() {
+                    return Ok(Some(page));
+                }
             }
-            if !page.is_empty() {
-                return Ok(Some(page));
-            }
-        }
+        })
     }
 
     /// Reads listed tasks, and follows those that have moved. Leaves out the tasks that have been
     /// deleted, that have left the scan's places or that the client may not read.
-    pub(crate) async fn read(
-        &mut self,
-        listed: &[(TaskId, Place)],
-    ) -> Result<Vec<(TaskId, Location)>, Error> {
-        let mut found = Vec::with_capacity(listed.len());
-        let mut moved = self.read_in_place(listed, &mut found).await?;
-        for _ in 0..MAX_RELISTINGS {
-            if moved.is_empty() {
-                break;
+    pub(crate) fn read<'f>(
+        &'f mut self,
+        listed: &'f [(TaskId, Place)],
+    ) -> BoxFuture<'f, Result<Vec<(TaskId, Location)>, Error>> {
+        Box::pin(async move {
+            let mut found = Vec::with_capacity(listed.len());
+            let mut moved = self.read_in_place(listed, &mut found).await?;
+            for _ in 0..MAX_RELISTINGS {
+                if moved.is_empty() {
+                    break;
+                }
+                // One listing takes fewer requests than a search for each task.
+                let mut scan = Scan::new(self.client, self.layout, &self.places).among(moved);
+                scan.workers = self.workers.clone();
+                scan.is_watching = self.is_watching;
+                moved = Vec::new();
+                while let Some(page) = scan.next_page().await? {
+                    moved.extend(self.read_in_place(&page, &mut found).await?);
+                }
+                self.gap = self.gap.take().or(scan.gap);
             }
-            // One listing takes fewer requests than a search for each task.
-            let mut scan = Scan::new(self.client, self.layout, &self.places).among(moved);
-            scan.workers = self.workers.clone();
-            scan.is_watching = self.is_watching;
-            moved = Vec::new();
-            while let Some(page) = scan.next_page().await? {
-                moved.extend(self.read_in_place(&page, &mut found).await?);
+            for task in moved {
+                let located = self.retry(|| locate(self.client, self.layout, &task)).await;
+                found.extend(self.skip_unreadable(located)?.flatten().map(|at| (task, at)));
             }
-            self.gap = self.gap.take().or(scan.gap);
-        }
-        for task in moved {
-            let located = self.retry(|| Box::pin(locate(self.client, self.layout, &task))).await;
-            found.extend(self.skip_unreadable(located)?.flatten().map(|at| (task, at)));
-        }
-        found.sort_by(|(left, _), (right, _)| left.cmp(right));
-        if self.is_descending {
-            found.reverse();
-        }
-        Ok(found)
+            found.sort_by(|(left, _), (right, _)| left.cmp(right));
+            if self.is_descending {
+                found.reverse();
+            }
+            Ok(found)
+        })
     }
 
     /// Reads and decodes listed tasks like [`Scan::read`].

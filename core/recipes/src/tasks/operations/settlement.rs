@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, ErrorKind, MultiOp, Outcome, Stat};
@@ -519,9 +520,7 @@ impl HeldTask {
         };
         let outcome = match outcome {
             Ok(()) => Ok(()),
-            Err(error) => {
-                Box::pin(self.recover(client, settlement, &mut state, error, letter)).await
-            }
+            Err(error) => self.recover(client, settlement, &mut state, error, letter).await,
         };
         job_log::settled(self, settlement, outcome.as_ref().err());
         outcome
@@ -584,66 +583,68 @@ impl HeldTask {
     }
 
     /// Finds out whether a settlement that failed with `error` was applied, and repeats it if not.
-    async fn recover(
-        &self,
-        client: &Client,
-        settlement: &Settlement,
-        state: &mut ClaimState,
+    fn recover<'a>(
+        &'a self,
+        client: &'a Client,
+        settlement: &'a Settlement,
+        state: &'a mut ClaimState,
         mut error: Error,
         mut letter: Option<Box<DeadHead>>,
-    ) -> Result<(), Error> {
-        let mut backoff = Backoff::new();
-        loop {
-            match classify(&error) {
-                ErrorClass::Session => return Err(error),
-                ErrorClass::Connection => {
-                    state.reply_lost = true;
-                    wait_for_connection(client).await?;
-                }
-                ErrorClass::Rejected => match error.kind() {
-                    Protocol(NoNode | BadVersion | NodeExists)
-                        if backoff.attempts() < MAX_CONFLICT_RETRIES => {}
-                    _ => return Err(error),
-                },
-            }
-
-            // The error does not show who holds the task: a conflict can also be caused by a mark,
-            // or by an earlier try whose reply was lost.
-            match self.read_claim_status(client, settlement, state).await? {
-                ClaimStatus::Settled => {
-                    // Unless a reply was lost, another client has ended the assignment.
-                    if state.reply_lost
-                        && let Some(letter) = letter
-                    {
-                        log_dead_letter(&self.layout, &self.task, &letter);
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let mut backoff = Backoff::new();
+            loop {
+                match classify(&error) {
+                    ErrorClass::Session => return Err(error),
+                    ErrorClass::Connection => {
+                        state.reply_lost = true;
+                        wait_for_connection(client).await?;
                     }
-                    return Ok(());
+                    ErrorClass::Rejected => match error.kind() {
+                        Protocol(NoNode | BadVersion | NodeExists)
+                            if backoff.attempts() < MAX_CONFLICT_RETRIES => {}
+                        _ => return Err(error),
+                    },
                 }
-                ClaimStatus::Cancelled(marked) => {
-                    return self.end_cancelled(client, settlement, state, *marked).await;
-                }
-                ClaimStatus::Lost if state.reply_lost => {
-                    return Err(self.uncertain_loss_error(client).await);
-                }
-                ClaimStatus::Lost => return Err(self.claim_lost_error()),
-                ClaimStatus::Held if error.is(NodeExists) => {
-                    return self.abandon(client, settlement, state.version).await;
-                }
-                // The assignment exists, so `NoNode` means that a parent znode is missing.
-                ClaimStatus::Held if error.is(NoNode) => self.layout.prepare(client).await?,
-                ClaimStatus::Held => {}
-            }
 
-            // The read may have updated `state`, so the operations are built again.
-            backoff.wait().await;
-            let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
-            let (ops, next_letter) = self.plan(&creator, client, settlement, state);
-            letter = next_letter;
-            match commit_settlement(client, &self.layout, &self.task, ops).await {
-                Ok(_) => return Ok(()),
-                Err(next) => error = next,
+                // The error does not show who holds the task: a conflict can also be caused by a
+                // mark, or by an earlier try whose reply was lost.
+                match self.read_claim_status(client, settlement, state).await? {
+                    ClaimStatus::Settled => {
+                        // Unless a reply was lost, another client has ended the assignment.
+                        if state.reply_lost
+                            && let Some(letter) = letter
+                        {
+                            log_dead_letter(&self.layout, &self.task, &letter);
+                        }
+                        return Ok(());
+                    }
+                    ClaimStatus::Cancelled(marked) => {
+                        return self.end_cancelled(client, settlement, state, *marked).await;
+                    }
+                    ClaimStatus::Lost if state.reply_lost => {
+                        return Err(self.uncertain_loss_error(client).await);
+                    }
+                    ClaimStatus::Lost => return Err(self.claim_lost_error()),
+                    ClaimStatus::Held if error.is(NodeExists) => {
+                        return self.abandon(client, settlement, state.version).await;
+                    }
+                    // The assignment exists, so `NoNode` means that a parent znode is missing.
+                    ClaimStatus::Held if error.is(NoNode) => self.layout.prepare(client).await?,
+                    ClaimStatus::Held => {}
+                }
+
+                // The read may have updated `state`, so the operations are built again.
+                backoff.wait().await;
+                let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
+                let (ops, next_letter) = self.plan(&creator, client, settlement, state);
+                letter = next_letter;
+                match commit_settlement(client, &self.layout, &self.task, ops).await {
+                    Ok(_) => return Ok(()),
+                    Err(next) => error = next,
+                }
             }
-        }
+        })
     }
 
     /// Writes the outcome of a cancellation in place of `settlement`. A result is discarded with

@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use futures::future::{FutureExt, try_join, try_join_all};
+use futures::future::{BoxFuture, FutureExt, try_join, try_join_all};
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error, Stat};
 use pinfold_system::internal::lock;
@@ -120,25 +120,27 @@ impl StateReader {
     }
 
     /// Pairs each task with its state. The facts about all of them are read concurrently.
-    pub(crate) async fn classify(
+    pub(crate) fn classify(
         &self,
         tasks: Vec<FoundTask>,
-    ) -> Result<Vec<(FoundTask, Standing)>, Error> {
-        let assigned = tasks.iter().filter(|task| task.place == TaskState::Assigned);
-        let workers: BTreeSet<_> = assigned.map(|task| task.worker.clone()).collect();
-        let holders =
-            try_join_all(workers.iter().map(|worker| self.read_holder(worker, &tasks))).await?;
-        let holders: HashMap<_, _> = workers.iter().zip(holders).collect();
-        let assigned = OnceCell::new();
-        let inputs = tasks.iter().map(|task| self.read_inputs(task, 1, &assigned));
-        let inputs = try_join_all(inputs).await?;
-        let now_ms = now(&self.client);
-        let with_standing = |(task, inputs): (FoundTask, Inputs)| {
-            let holder = holders.get(&task.worker);
-            let standing = classify(&task, &Facts { now_ms, inputs, holder });
-            (task, standing)
-        };
-        Ok(tasks.into_iter().zip(inputs).map(with_standing).collect())
+    ) -> BoxFuture<'_, Result<Vec<(FoundTask, Standing)>, Error>> {
+        Box::pin(async move {
+            let assigned = tasks.iter().filter(|task| task.place == TaskState::Assigned);
+            let workers: BTreeSet<_> = assigned.map(|task| task.worker.clone()).collect();
+            let holders =
+                try_join_all(workers.iter().map(|worker| self.read_holder(worker, &tasks))).await?;
+            let holders: HashMap<_, _> = workers.iter().zip(holders).collect();
+            let assigned = OnceCell::new();
+            let inputs = tasks.iter().map(|task| self.read_inputs(task, 1, &assigned));
+            let inputs = try_join_all(inputs).await?;
+            let now_ms = now(&self.client);
+            let with_standing = |(task, inputs): (FoundTask, Inputs)| {
+                let holder = holders.get(&task.worker);
+                let standing = classify(&task, &Facts { now_ms, inputs, holder });
+                (task, standing)
+            };
+            Ok(tasks.into_iter().zip(inputs).map(with_standing).collect())
+        })
     }
 
     /// Returns the state of one task, after reading all of its inputs.
@@ -154,31 +156,33 @@ impl StateReader {
     }
 
     /// Returns the state of a task, and why it is not running.
-    pub(crate) async fn explain(
-        &self,
-        task: &FoundTask,
-    ) -> Result<(Standing, Option<WaitReason>), Error> {
-        let standing = self.standing(task).await?;
-        let read = || followed(&self.client, &self.layout, task.head.scheduling.follows);
-        if let Standing::Due { .. } = standing
-            && let Some(other) = retry_on_disconnect(&self.client, read).await?
-        {
-            return Ok((standing, Some(WaitReason::follows(&other.task, &other.worker))));
-        }
-        let (workforce, restrictions) = match standing {
-            Standing::Due { .. } => {
-                let function = task.head.options.needs.function();
-                let read = || read_control(&self.client, &self.layout, function);
-                let control = retry_on_disconnect(&self.client, read);
-                let (workforce, control) =
-                    try_join(self.workforce(Some(&task.head)), control).await?;
-                let read = || self.read_restrictions(task, control.clone(), &workforce);
-                let restrictions = retry_on_disconnect(&self.client, read).await?;
-                (workforce, restrictions)
+    pub(crate) fn explain<'a>(
+        &'a self,
+        task: &'a FoundTask,
+    ) -> BoxFuture<'a, Result<(Standing, Option<WaitReason>), Error>> {
+        Box::pin(async move {
+            let standing = self.standing(task).await?;
+            let read = || followed(&self.client, &self.layout, task.head.scheduling.follows);
+            if let Standing::Due { .. } = standing
+                && let Some(other) = retry_on_disconnect(&self.client, read).await?
+            {
+                return Ok((standing, Some(WaitReason::follows(&other.task, &other.worker))));
             }
-            _ => Default::default(),
-        };
-        Ok((standing, explain(task, standing, &workforce, &restrictions)))
+            let (workforce, restrictions) = match standing {
+                Standing::Due { .. } => {
+                    let function = task.head.options.needs.function();
+                    let read = || read_control(&self.client, &self.layout, function);
+                    let control = retry_on_disconnect(&self.client, read);
+                    let (workforce, control) =
+                        try_join(self.workforce(Some(&task.head)), control).await?;
+                    let read = || self.read_restrictions(task, control.clone(), &workforce);
+                    let restrictions = retry_on_disconnect(&self.client, read).await?;
+                    (workforce, restrictions)
+                }
+                _ => Default::default(),
+            };
+            Ok((standing, explain(task, standing, &workforce, &restrictions)))
+        })
     }
 
     /// Reads the results that a waiting task awaits, until one is missing. The batches start with

@@ -26,7 +26,7 @@ use std::mem::take;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use futures::future::join3;
+use futures::future::{BoxFuture, join3};
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::ConnectionLoss;
 use pinfold_client::{Client, Error, Outcome};
@@ -243,35 +243,37 @@ impl<'a> Submission<'a> {
 
     /// Takes steps until no work is left. A step can add work for other steps, and keeps its
     /// progress in `self`, so that the submission can continue in a new session.
-    async fn submit_all(&mut self) -> Result<(), Error> {
-        let mut backoff = Backoff::with_max_delay(MAX_RETRY_DELAY);
-        loop {
-            // Lost replies come first, because they determine which tasks must be sent again.
-            let step = if !self.lost.is_empty() {
-                if !self.row_receipts.is_empty() {
-                    return Err(Error::new(ConnectionLoss, "the reply to a submit was lost"));
+    fn submit_all(&mut self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let mut backoff = Backoff::with_max_delay(MAX_RETRY_DELAY);
+            loop {
+                // Lost replies come first, because they determine which tasks must be sent again.
+                let step = if !self.lost.is_empty() {
+                    if !self.row_receipts.is_empty() {
+                        return Err(Error::new(ConnectionLoss, "the reply to a submit was lost"));
+                    }
+                    match Box::pin(self.recover()).await {
+                        Ok(Some(reason)) => return Err(self.unknown_outcome_error(reason)),
+                        recovered => recovered.map(drop),
+                    }
+                } else if !self.duplicates.is_empty()
+                    && self.takeovers.len() + self.replacements.len() < MAX_KEYS_PER_STEP
+                {
+                    Box::pin(self.resolve_keys()).await
+                } else if !self.todo.is_empty() {
+                    self.create_tasks().await
+                } else if !self.replacements.is_empty() {
+                    Box::pin(self.replace_tasks()).await
+                } else if !self.adopted.is_empty() {
+                    Box::pin(self.write_adopted_receipts()).await
+                } else {
+                    return Ok(());
+                };
+                if let Err(error) = step {
+                    backoff.retry_in_any_session(&mut self.client, error).await?;
                 }
-                match Box::pin(self.recover()).await {
-                    Ok(Some(reason)) => return Err(self.unknown_outcome_error(reason)),
-                    recovered => recovered.map(drop),
-                }
-            } else if !self.duplicates.is_empty()
-                && self.takeovers.len() + self.replacements.len() < MAX_KEYS_PER_STEP
-            {
-                Box::pin(self.resolve_keys()).await
-            } else if !self.todo.is_empty() {
-                self.create_tasks().await
-            } else if !self.replacements.is_empty() {
-                Box::pin(self.replace_tasks()).await
-            } else if !self.adopted.is_empty() {
-                Box::pin(self.write_adopted_receipts()).await
-            } else {
-                return Ok(());
-            };
-            if let Err(error) = step {
-                backoff.retry_in_any_session(&mut self.client, error).await?;
             }
-        }
+        })
     }
 
     /// Sends the pending tasks that are admitted until a request fails, and waits for all replies.

@@ -8,6 +8,7 @@
 //! this ID to recognize its own write.
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
@@ -52,28 +53,30 @@ impl CancelCall<'_> {
     ///
     /// Returns `true` if this call cancelled the task, and `false` if the task had already finished
     /// or does not exist.
-    pub(crate) async fn run(&self) -> Result<bool, Error> {
-        let by = unique_id(self.client);
-        let mut backoff = Backoff::new();
-        loop {
-            match self.layout.keep_acl_fresh(self.client, self.attempt(&by)).await {
-                Ok(CancelOutcome::NothingToCancel) => return Ok(false),
-                Ok(CancelOutcome::Cancelled) => {
-                    let CancelCall { task, reason, layout, .. } = self;
-                    let root = layout.root();
-                    tracing::warn!(
-                        target: LOG_TARGET,
-                        %task,
-                        root,
-                        reason,
-                        "a cancelled task became a dead letter"
-                    );
-                    return Ok(true);
+    pub(crate) fn run(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(async move {
+            let by = unique_id(self.client);
+            let mut backoff = Backoff::new();
+            loop {
+                match self.layout.keep_acl_fresh(self.client, self.attempt(&by)).await {
+                    Ok(CancelOutcome::NothingToCancel) => return Ok(false),
+                    Ok(CancelOutcome::Cancelled) => {
+                        let CancelCall { task, reason, layout, .. } = self;
+                        let root = layout.root();
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            %task,
+                            root,
+                            reason,
+                            "a cancelled task became a dead letter"
+                        );
+                        return Ok(true);
+                    }
+                    Ok(CancelOutcome::Conflict) => backoff.wait().await,
+                    Err(error) => backoff.retry_on_disconnect(self.client, error).await?,
                 }
-                Ok(CancelOutcome::Conflict) => backoff.wait().await,
-                Err(error) => backoff.retry_on_disconnect(self.client, error).await?,
             }
-        }
+        })
     }
 
     /// Tries once to cancel the task, using the cancellation ID `by`.

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error, MultiOp, Stat};
@@ -148,33 +149,35 @@ struct Purge<'a> {
 }
 
 impl Purge<'_> {
-    async fn run(&self) -> Result<(), Error> {
-        let mut rejection = None;
-        let places = retry_on_disconnect(self.client, || self.places()).await?;
-        if self.options.jobs.depends_on_time() && !self.options.is_dry_run {
-            // Whether a job is delayed must not depend on this machine's clock.
-            ensure_server_time(self.client, self.layout).await;
-        }
-        for place in places {
-            let only = self.options.only.as_ref();
-            // A worker has few tasks, so listing them takes fewer requests than trying each ID.
-            if place.0 != TaskState::Assigned
-                && let Some(tasks) = only
-            {
-                self.delete_all(&place, tasks.iter().rev().cloned().collect(), &mut rejection)
-                    .await?;
-                continue;
+    fn run(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let mut rejection = None;
+            let places = retry_on_disconnect(self.client, || self.places()).await?;
+            if self.options.jobs.depends_on_time() && !self.options.is_dry_run {
+                // Whether a job is delayed must not depend on this machine's clock.
+                ensure_server_time(self.client, self.layout).await;
             }
-            // The workers take the oldest tasks, so start at the other end.
-            let heads = HeadReader::default();
-            let mut listing = Listing::descending(self.parent(&place), FULL_PAGE);
-            while let Some(mut tasks) = listing.next_ids(self.client).await? {
-                tasks.retain(|task| only.is_none_or(|only| only.contains(task)));
-                let tasks = self.preselect(&heads, &place, tasks).await;
-                self.delete_all(&place, tasks, &mut rejection).await?;
+            for place in places {
+                let only = self.options.only.as_ref();
+                // A worker has few tasks, so listing them takes fewer requests than trying each ID.
+                if place.0 != TaskState::Assigned
+                    && let Some(tasks) = only
+                {
+                    self.delete_all(&place, tasks.iter().rev().cloned().collect(), &mut rejection)
+                        .await?;
+                    continue;
+                }
+                // The workers take the oldest tasks, so start at the other end.
+                let heads = HeadReader::default();
+                let mut listing = Listing::descending(self.parent(&place), FULL_PAGE);
+                while let Some(mut tasks) = listing.next_ids(self.client).await? {
+                    tasks.retain(|task| only.is_none_or(|only| only.contains(task)));
+                    let tasks = self.preselect(&heads, &place, tasks).await;
+                    self.delete_all(&place, tasks, &mut rejection).await?;
+                }
             }
-        }
-        rejection.map_or(Ok(()), Err)
+            rejection.map_or(Ok(()), Err)
+        })
     }
 
     /// Leaves out the tasks whose headers are not selected, so that their payloads are not read.

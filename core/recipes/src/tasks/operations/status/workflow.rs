@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use futures::future::{join, join_all};
+use futures::future::{BoxFuture, join, join_all};
 use pinfold_client::Error;
 
 use super::{MAX_IN_FLIGHT, StateReader};
@@ -17,22 +17,24 @@ use crate::tasks::record::compact::CompactId;
 
 impl StateReader {
     /// Reads `root` and everything that it depends on, after all completed writes.
-    pub(crate) async fn workflow(&self, root: CompactId) -> Result<Workflow, Error> {
-        let (synced, has_pages) = join(self.sync(), self.has_pages()).await;
-        synced?;
-        let mut workflow = Workflow::new(root);
-        loop {
-            let unread = workflow.take_unread().into_iter().map(CompactId::expand).collect();
-            let mut level = Level { reader: self, workflow: &mut workflow, unread };
-            if level.unread.is_empty() {
-                return Ok(workflow);
+    pub(crate) fn workflow(&self, root: CompactId) -> BoxFuture<'_, Result<Workflow, Error>> {
+        Box::pin(async move {
+            let (synced, has_pages) = join(self.sync(), self.has_pages()).await;
+            synced?;
+            let mut workflow = Workflow::new(root);
+            loop {
+                let unread = workflow.take_unread().into_iter().map(CompactId::expand).collect();
+                let mut level = Level { reader: self, workflow: &mut workflow, unread };
+                if level.unread.is_empty() {
+                    return Ok(workflow);
+                }
+                if has_pages {
+                    level.scan(&PLACES).await?;
+                } else {
+                    level.read_directly().await?;
+                }
             }
-            if has_pages {
-                level.scan(&PLACES).await?;
-            } else {
-                level.read_directly().await?;
-            }
-        }
+        })
     }
 
     /// Reads all waiting tasks, because an input does not know its dependents.
