@@ -226,7 +226,9 @@ impl History {
     }
 
     fn cancel_or_replace(&mut self) {
-        let Some(id) = self.random.choice(&self.state.jobs).map(|job| job.id) else { return };
+        let waiting = self.state.jobs.iter().chain(&self.delayed).map(|job| job.id);
+        let Some(id) = self.random.choice(Vec::from_iter(waiting)) else { return };
+        self.delayed.retain(|job| job.id != id);
         self.state.remove(id);
         if self.random.bool() {
             self.notify(QueueNode::Task(task(id)), EventKind::Deleted);
