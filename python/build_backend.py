@@ -25,7 +25,8 @@ import maturin
 HERE = Path(__file__).resolve().parent
 EXECUTABLE = HERE / "pinfold._native.data/scripts/pinfold"
 # In an sdist, the workspace manifest is in the same directory as this file.
-WORKSPACE = HERE if (HERE / "Cargo.toml").exists() else HERE.parent
+IS_SDIST = (HERE / "Cargo.toml").exists()
+WORKSPACE = HERE if IS_SDIST else HERE.parent
 # The crate that builds the executable.
 EXECUTABLE_CRATE = "server/cli"
 # The crates of the command line are optimised for size, which compiles faster. The server's code is
@@ -134,6 +135,9 @@ def build_executable() -> None:
     command = ["cargo", "build", "--release", "--package", "pinfold", "--bin", "pinfold"]
     # The module's largest dependency is compiled in parallel, and maturin reuses it.
     command += ["--package", "pinfold-glue", "--lib"]
+    # An sdist lacks some members of the workspace, so cargo must prune its lock file.
+    if not IS_SDIST:
+        command.append("--locked")
     strip = os.environ.get("CARGO_PROFILE_RELEASE_STRIP", "none")
     for name in COMMAND_LINE_CRATES:
         table = f"--config=profile.release.package.{name}"
