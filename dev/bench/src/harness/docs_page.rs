@@ -90,7 +90,7 @@ mod tests {
             | Drain with 100 slots, Node | 3,000/s | BullMQ, Redis in memory | 1,000/s | 3.0 |\n\
             | | | BullMQ, Redis with fsync | 1,000/s | 3.0 |\n";
         assert!(table.contains(drain), "{table}");
-        assert!(table.contains("| 3.0 |\n| | | etcd | not measured | |\n| Reads"), "{table}");
+        assert!(table.contains("| 3.0 |\n| | | etcd | not measured | |\n| Durable"), "{table}");
         let sources =
             "Measured Monday and Tuesday at commit abc, on an abacus.\nVersions: A 1, B 2.\n";
         assert!(table.ends_with(sources), "{table}");

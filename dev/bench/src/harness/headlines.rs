@@ -8,6 +8,7 @@ use super::target::Metric::{self, Median, Memory, SubmitRate, Throughput};
 /// The title, the row and the metric of each result, in the order of the page.
 const HEADLINES: &[(&str, &str, Metric)] = &[
     ("Drain with 100 slots, Node", "tasks-node", Throughput),
+    ("Drain with 100 slots, Node, three servers", "tasks-node-3", Throughput),
     ("Drain with 2,000 slots, Node", "tasks-node-2000", Throughput),
     ("Drain under pinfold work, Node", "tasks-node-work", Throughput),
     ("Drain under pinfold work, Python", "tasks-python", Throughput),
@@ -15,6 +16,7 @@ const HEADLINES: &[(&str, &str, Metric)] = &[
     ("One job to its result, Node", "tasks-node", Median),
     ("Chain of 1,000 steps, Node", "chain-node", Throughput),
     ("Durable writes", "set", Throughput),
+    ("Durable writes, three servers", "set-3", Throughput),
     ("Reads", "get", Throughput),
     ("Leader failover", "failover", Median),
     ("Memory for a million znodes", "fill", Memory),

@@ -117,6 +117,14 @@ pub(super) const ROWS: &[Row] = &[
         ..Row::DEFAULT
     },
     Row {
+        name: "set-3",
+        description: "durable setData of 1 KiB, 64 sessions x 16 in flight, 3 servers",
+        method: Method::Load(Workload::Set),
+        servers: 3,
+        targets: &[(ZOOKEEPER, Throughput, Any), (ZOOKEEPER, ServerCpu, Any)],
+        ..Row::DEFAULT
+    },
+    Row {
         name: "mixed",
         description: "90% getData and 10% setData of 1 KiB, 64 sessions x 16 in flight, 3 servers",
         method: Method::Load(Workload::Mixed),
