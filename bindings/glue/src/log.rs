@@ -278,7 +278,7 @@ impl Subscriber for Recorder {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
         let target = metadata.target();
         // Don't record the log events for failed task attempts. The binding reports those failures
-        // itself, because it has the original exception. The steps of jobs are only for the commands.
+        // itself, because it has the original exception. Only the commands log a job's steps.
         if target.starts_with("pinfold") && target != FAILED_ATTEMPT && target != JOB_LOG {
             // The level can change at run time, so `tracing` must not cache the decision.
             Interest::sometimes()

@@ -30,6 +30,12 @@ def poll_file(name: str) -> None:
         time.sleep(0.01)
 
 
+def compute_step(name: str) -> bool:
+    """Blocks for longer than a hand-over may take, and returns whether the file exists."""
+    time.sleep(0.6)
+    return Path(name).exists()
+
+
 def block_interpreter() -> None:
     """Waits forever in native code, without releasing the GIL."""
     while True:
@@ -135,8 +141,7 @@ async def share(name: str, then: str = "return") -> int:
 @app.task
 async def compute_in_steps(name: str) -> None:
     announce()
-    while not Path(name).exists():
-        time.sleep(0.6)
+    while not compute_step(name):
         await asyncio.sleep(0)
 
 

@@ -214,7 +214,7 @@ impl Profiles {
         }
     }
 
-    /// Checks that `tasks` references exist apart from the set's own, and that no profile is unused.
+    /// Checks that each of `tasks` holds one reference, and that no profile is unused.
     pub(super) fn check_invariants(&self, tasks: usize) {
         let mut users = self.all.iter().map(|profile| Arc::strong_count(profile) - 1);
         assert_eq!(users.clone().sum::<usize>(), tasks, "the references to profiles");
