@@ -75,8 +75,14 @@ async function build() {
   const flags = platform.endsWith("-musl")
     ? ['--config=build.rustflags=["-Ctarget-feature=-crt-static"]']
     : [];
-  // The release profile does not strip, because stripping can damage a file for macOS.
-  if (process.platform === "linux") process.env.CARGO_PROFILE_RELEASE_STRIP ??= "debuginfo";
+  if (process.platform === "linux") {
+    // The release profile does not strip, because stripping can damage a file for macOS.
+    process.env.CARGO_PROFILE_RELEASE_STRIP ??= "debuginfo";
+    // rustc is about 5% faster when its allocator uses transparent huge pages.
+    process.env.MALLOC_CONF ??= "thp:always";
+  }
+  // Unlike pip, this build optimises the command line for speed. Node's jobs are so cheap that a
+  // supervisor which is optimised for size slows them down.
   const lines = run(
     "cargo",
     ["build", "--release", "--locked", messageFormat, ...flags, ...targets],

@@ -29,9 +29,6 @@ IS_SDIST = (HERE / "Cargo.toml").exists()
 WORKSPACE = HERE if IS_SDIST else HERE.parent
 # The crate that builds the executable.
 EXECUTABLE_CRATE = "server/cli"
-# The crates of the command line are optimised for size, which compiles faster. The server's code is
-# generated in other crates.
-COMMAND_LINE_CRATES = ["pinfold", "clap_builder", "notify", "rustyline"]
 
 # Each codegen unit compiles its own copy of the futures that it awaits, so more units than the
 # cores can use only add work. Two of the large crates are compiled at a time.
@@ -138,10 +135,10 @@ def build_executable() -> None:
     # An sdist lacks some members of the workspace, so cargo must prune its lock file.
     if not IS_SDIST:
         command.append("--locked")
+    # The command line compiles faster for size. The server's code is generated in other crates.
+    table = "--config=profile.release.package.pinfold"
     strip = os.environ.get("CARGO_PROFILE_RELEASE_STRIP", "none")
-    for name in COMMAND_LINE_CRATES:
-        table = f"--config=profile.release.package.{name}"
-        command += [f"{table}.opt-level='s'", f"{table}.strip='{strip}'"]
+    command += [f"{table}.opt-level='s'", f"{table}.strip='{strip}'"]
     message_format = "--message-format=json-render-diagnostics"
     cargo = subprocess.run(
         [*command, message_format], cwd=WORKSPACE, stdout=subprocess.PIPE, check=True
