@@ -265,7 +265,7 @@ impl History {
             Precedence::PromotionOf(younger) => (younger, true),
         };
         let free = self.state.workers.iter().filter(|worker| worker.room > 0);
-        free.filter_map(|worker| self.state.next(worker))
+        free.flat_map(|worker| self.state.considered(worker))
             .find(|choice| task(choice.0.id) == younger.expand() && choice.1 == is_promotion)
     }
 

@@ -62,19 +62,26 @@ pub(super) struct State {
 impl State {
     /// Returns the job that a free slot of `worker` chooses, and whether that is a promotion.
     pub(super) fn next(&self, worker: &Worker) -> Option<(&Job, bool)> {
+        self.considered(worker).pop().filter(|(job, _)| !self.avoids(job, worker))
+    }
+
+    /// Returns the jobs that a free slot ranks first, up to one that accepts `worker`.
+    pub(super) fn considered(&self, worker: &Worker) -> Vec<(&Job, bool)> {
         let mut jobs: Vec<_> =
             self.jobs.iter().filter(|job| self.is_eligible(job, worker)).collect();
         jobs.sort_by_key(|job| (job.since, job.id));
-        let mut overdue = jobs.iter().take_while(|job| self.is_overdue(job));
-        if let Some(job) = overdue.find(|job| !self.avoids(job, worker)) {
-            return Some((job, true));
+        let overdue = jobs.iter().take_while(|job| self.is_overdue(job));
+        let mut ranking: Vec<_> = overdue.map(|job| (*job, true)).collect();
+
+        let keyed = jobs.iter().filter(|job| job.pair.key.is_some());
+        let with_turns: Vec<_> = keyed.map(|job| job.pair.priority).collect();
+        jobs.sort_by_cached_key(|job| self.rank(job, with_turns.contains(&job.pair.priority)));
+        ranking.extend(jobs.into_iter().map(|job| (job, false)));
+
+        if let Some(first) = ranking.iter().position(|(job, _)| !self.avoids(job, worker)) {
+            ranking.truncate(first + 1);
         }
-        let has_keys = |priority| {
-            jobs.iter().any(|job| job.pair.priority == priority && job.pair.key.is_some())
-        };
-        let willing = jobs.iter().filter(|job| !self.avoids(job, worker));
-        let first = willing.min_by_key(|job| self.rank(job, has_keys(job.pair.priority)))?;
-        Some((first, false))
+        ranking
     }
 
     /// Returns the job that starts when a slot has chosen `chosen`. The jobs of a limit key with
