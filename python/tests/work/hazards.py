@@ -30,12 +30,6 @@ def poll_file(name: str) -> None:
         time.sleep(0.01)
 
 
-def compute_step(name: str) -> bool:
-    """Blocks for longer than a hand-over may take, and returns whether the file exists."""
-    time.sleep(0.6)
-    return Path(name).exists()
-
-
 def block_interpreter() -> None:
     """Waits forever in native code, without releasing the GIL."""
     while True:
@@ -139,9 +133,10 @@ async def share(name: str, then: str = "return") -> int:
 
 
 @app.task
-async def compute_in_steps(name: str) -> None:
+async def compute_in_steps() -> None:
     announce()
-    while not compute_step(name):
+    while True:
+        time.sleep(0.6)  # noqa: ASYNC251 - a step must outlast the deadline of a hand-over
         await asyncio.sleep(0)
 
 

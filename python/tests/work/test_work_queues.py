@@ -56,7 +56,7 @@ def test_job_starts_beside_a_slow_event_loop_and_the_log_shows_how(
     monkeypatch.setenv("PINFOLD_LOG", "warn,pinfold_recipes::jobs=debug")
     (tmp_path / "secret").touch()
     with submitter(hosts) as app, supervise(tmp_path, hosts, "-p1", "-c10") as supervisor:
-        supervisor.wait_for_start(app.remote("compute_in_steps").submit("release"))
+        supervisor.wait_for_start(app.remote("compute_in_steps").submit())
 
         # A job that arrives just before the loop yields meets its first deadline.
         for _ in range(20):
