@@ -139,3 +139,16 @@ def test_repeated_signals_end_the_wait_for_a_dead_link(server: pinfold.Server, k
         start = time.monotonic()
         interrupt_until_exit(worker)
         assert time.monotonic() - start < 20, "the worker has waited for its session of 40 s"
+
+
+def test_worker_still_stops_if_its_first_interrupt_is_swallowed(server: pinfold.Server) -> None:
+    # Under gevent, the signal handler can likewise raise its exception in a job's greenlet.
+    work = """
+try:
+    signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None)
+except KeyboardInterrupt:
+    os.kill(os.getpid(), signal.SIGTERM)
+time.sleep(1000)
+"""
+    with busy_worker(server, "sync", 0.1, work) as worker:
+        assert place_after_exit(server, worker) == "waiting"

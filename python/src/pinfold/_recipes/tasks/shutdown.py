@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
@@ -41,13 +42,16 @@ def run_blocking(recipe: Any, grace: float | None, ignores_copies: bool = False)
     """Runs a recipe of the synchronous client until it ends or a signal arrives, then stops it."""
     requests = 0
     is_in_step = False
+    callers_error = sys.exc_info()[1]
 
     def interrupt(count: int = 1) -> None:
-        nonlocal requests, is_in_step
+        nonlocal requests
         requests += count
-        if is_in_step:
-            # A second exception would break the clean-up after the first.
-            is_in_step = False
+        # A second exception would break the clean-up after the first. A flag cannot track that,
+        # because a finalizer or another greenlet may have swallowed the first.
+        error = sys.exc_info()[1]
+        is_unwinding = isinstance(error, KeyboardInterrupt) and error is not callers_error
+        if is_in_step and not is_unwinding:
             # Every blocking call of the client can be interrupted by this exception.
             raise KeyboardInterrupt
 
