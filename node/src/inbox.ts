@@ -110,6 +110,9 @@ const TURN = 1024;
 /** The time for which handlers start one after another before timers and I/O get a turn. */
 const TASK_TURN_NS = 2_000_000n;
 
+/** The time for which cache lookups follow one another before timers and I/O get a turn. */
+const LOOKUP_TURN_NS = 2_000_000n;
+
 const now = process.hrtime.bigint;
 
 /** Whether an item gives a task to a worker. */
@@ -197,6 +200,8 @@ export class Inbox {
   readonly #lost = new Set<number>();
   /** The time until which handlers may start without yielding to the event loop. */
   #tasksUntil: bigint | undefined;
+  /** The time until which cache lookups may complete without yielding to the event loop. */
+  #lookupsUntil: bigint | undefined;
   /** The batch that starts a handler, if the drain continues after it in the same turn. */
   #drainsAfter: EventBatch | undefined;
   readonly #resume = (): void => this.#drain();
@@ -212,7 +217,7 @@ export class Inbox {
     state: (state: SessionState) => void,
     closed: () => void,
   ) {
-    const opened = open(() => this.#drain());
+    const opened = open(() => this.#wake());
     if (Array.isArray(opened)) throw PinfoldError.fromNative(opened);
     this.#native = opened;
     this.#renews = renews;
@@ -365,6 +370,23 @@ export class Inbox {
   /** Forgets the one-shot watches that a later one with the same listener has replaced. */
   #forgetReplaced(): void {
     for (const watch of this.#native.takeReplacedWatches()) this.forget(watch);
+  }
+
+  /**
+   * Keeps a loop of cache lookups from starving timers and I/O. Each lookup wakes the inbox at
+   * once, and Node runs up to 1,000 such wake-ups in a row.
+   */
+  beginLookup(): void {
+    if (this.#lookupsUntil !== undefined) return;
+    this.#lookupsUntil = now() + LOOKUP_TURN_NS;
+    setImmediate(() => {
+      this.#lookupsUntil = undefined;
+    });
+  }
+
+  #wake(): void {
+    if (this.#lookupsUntil === undefined || now() < this.#lookupsUntil) this.#drain();
+    else setImmediate(this.#resume);
   }
 
   /** Gives out what is there; `taken` items have been given out in this turn. */

@@ -111,6 +111,21 @@ test("tree cache: what is there, then the changes", async (t) => {
   await assert.rejects(TreeCache.start(client, "no path"), failing("INVALID_ARGUMENT"));
 });
 
+test("tree cache: a loop of lookups lets timers run", async (t) => {
+  const client = await connect(t);
+  const path = await room(client);
+  const cache = await TreeCache.start(client, path);
+  let ticks = 0;
+  const timer = setInterval(() => ticks++, 1);
+  for (let lookups = 0; lookups < 100; lookups++) {
+    await cache.get(path);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3);
+  }
+  clearInterval(timer);
+  await cache.close();
+  assert.ok(ticks >= 20, `the timer ran ${ticks} times`);
+});
+
 test("tree cache: filled from the start, and usable after a loop was left", async (t) => {
   const client = await connect(t);
   const path = await room(client);

@@ -66,12 +66,14 @@ export class TreeCache extends Followed {
   /** A znode as it was read last, or null; asks no server. */
   get(path: string): Promise<Data | null> {
     const args = (): unknown[] => [this.recipe, argument.text("path", path)];
+    this.inbox.beginLookup();
     return this.inbox.recipe("cache_get", args, record.cached);
   }
 
   /** The names of a znode's children, sorted; asks no server. */
   children(path: string): Promise<string[]> {
     const args = (): unknown[] => [this.recipe, argument.text("path", path)];
+    this.inbox.beginLookup();
     return this.inbox.recipe("cache_children", args, record.paths);
   }
 
