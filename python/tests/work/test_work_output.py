@@ -16,7 +16,7 @@ import pytest
 from supervised import PATIENCE, failure, submitter
 
 TASKS = """
-import os, subprocess, sys, time, pinfold
+import os, signal, subprocess, sys, time, pinfold
 app = pinfold.App("/hazards")
 
 @app.task
@@ -27,6 +27,18 @@ def describe():
 def say():
     print("text")
     sys.stdout.buffer.write(bytes(100_000))
+
+@app.task
+def say_until_interrupted():
+    signal.signal(signal.SIGALRM, signal.default_int_handler)
+    numbers = iter(range(10**9))
+    for _ in range(50):
+        try:
+            signal.setitimer(signal.ITIMER_REAL, 0.003)
+            for number in numbers:
+                sys.stdout.write(f"{number}\\n")
+        except KeyboardInterrupt:
+            pass
 
 @app.task
 def say_natively():
@@ -83,3 +95,11 @@ def test_pipe_or_terminal_is_discarded_when_it_closes(
 def test_full_disk_still_fails_the_job(hosts: str, tmp_path: Path) -> None:
     with work(tmp_path, hosts, os.open("/dev/full", os.O_WRONLY)), submitter(hosts) as app:
         assert "No space left" in failure(app.remote("say", max_attempts=1).submit())
+
+
+def test_interrupted_write_repeats_no_line(hosts: str, tmp_path: Path) -> None:
+    output = tmp_path / "output"
+    with work(tmp_path, hosts, os.open(output, os.O_WRONLY | os.O_CREAT)), submitter(hosts) as app:
+        app.remote("say_until_interrupted", max_attempts=1).submit().result(PATIENCE)
+    lines = output.read_text().splitlines()
+    assert len(set(lines)) == len(lines) > 0

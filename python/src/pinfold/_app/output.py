@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import io
 import sys
+from collections.abc import Callable
 from functools import partial
 
 from .._native import discard_output, watch_outputs
@@ -17,16 +18,17 @@ def tolerate_closed_output() -> None:
         # With PYTHONUNBUFFERED, the buffer is the file itself.
         file = getattr(buffer, "raw", buffer)
         if isinstance(file, io.FileIO) and file.fileno() in (1, 2):
-            # Every layer writes through this method, so no object has to be replaced.
-            vars(file)["write"] = partial(_write, file)
+            # A wrapper below the buffer would run finalizers and signal handlers under its lock.
+            for name in ("write", "flush"):
+                vars(buffer)[name] = partial(_call, getattr(buffer, name), file.fileno())
     watch_outputs()
 
 
-def _write(file: io.FileIO, data: bytes | memoryview) -> int | None:
+def _call(method: Callable[..., object], descriptor: int, *arguments: object) -> object:
     try:
-        return io.FileIO.write(file, data)
+        return method(*arguments)
     except OSError as error:
         if error.errno not in (errno.EPIPE, errno.EIO):
             raise
-        discard_output(file.fileno())
-        return memoryview(data).nbytes
+    discard_output(descriptor)
+    return method(*arguments)
