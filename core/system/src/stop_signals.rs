@@ -1,8 +1,8 @@
 //! Catches SIGTERM and SIGINT for a while.
 //!
 //! A process that a leader forks gets the previous actions back. One that a worker forks takes them
-//! only for a signal from its parent. A signal to the whole group thus leaves a job its grace
-//! period, and a handler can still terminate what it has forked.
+//! only for a signal from its parent, the worker or itself. A signal to the whole group thus leaves
+//! a job its grace period, and a handler can still terminate what it has forked.
 
 #![allow(unsafe_code, reason = "no safe wrapper restores a signal's action or runs at a fork")]
 
@@ -28,6 +28,8 @@ static COUNT: AtomicUsize = AtomicUsize::new(0);
 static FIRST_SIGNAL: AtomicI32 = AtomicI32::new(0);
 /// The process that has forked this one. Unlike `getppid`, it stays the same when that one exits.
 static PARENT: AtomicI32 = AtomicI32::new(0);
+/// The worker from which this process descends.
+static WORKER: AtomicI32 = AtomicI32::new(0);
 static CATCHERS: Mutex<Catchers> =
     Mutex::new(Catchers { roles: Vec::new(), replaced: Vec::new(), deferred: [None; 2] });
 
@@ -71,7 +73,7 @@ impl Catchers {
         }
     }
 
-    /// Makes a forked process take its current actions only for a signal from its parent.
+    /// Makes a forked process take its current actions only if [`obey_parent`] accepts the sender.
     fn defer_actions(&mut self) {
         for (signal, deferred) in SIGNALS.into_iter().zip(&mut self.deferred) {
             let current = signal_handler(signal as c_int);
@@ -180,12 +182,14 @@ extern "C" fn record(signal: c_int) {
     record_signal();
 }
 
-/// Ignores a signal, unless the parent has sent it.
+/// Ignores a signal, unless the parent, the worker or this process itself has sent it.
 extern "C" fn obey_parent(number: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
     // `signal` reinstalls a saved handler without this flag, which leaves the sender unknown.
     let has_info = signal_action(number).sa_flags & libc::SA_SIGINFO != 0;
+    let senders =
+        [PARENT.load(Ordering::Relaxed), WORKER.load(Ordering::Relaxed), Pid::this().as_raw()];
     // SAFETY: With that flag, the kernel passes valid details.
-    if has_info && unsafe { (*info).si_pid() } != PARENT.load(Ordering::Relaxed) {
+    if has_info && !senders.contains(&unsafe { (*info).si_pid() }) {
         return;
     }
     let Ok(deferred) = CATCHERS.try_lock().map(|catchers| catchers.deferred) else { return };
@@ -217,6 +221,7 @@ extern "C" fn after_fork_in_child() {
         catchers.roles.clear();
         catchers.restore_actions();
         if is_forked_by_worker {
+            WORKER.store(Pid::parent().as_raw(), Ordering::Relaxed);
             catchers.defer_actions();
         }
     }

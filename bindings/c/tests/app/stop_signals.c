@@ -31,6 +31,22 @@ static pinfold_status_t signal_forked_process(void *user_data, pinfold_attempt_t
     int status = wait_for_exit(terminated);
     EXPECT(WIFSIGNALED(status) && WTERMSIG(status) == SIGTERM);
 
+    pid_t raiser = fork();
+    if (raiser == 0) _exit(raise(SIGTERM));
+    EXPECT(WIFSIGNALED(wait_for_exit(raiser)));
+
+    /* The worker can also terminate a grandchild, whose ID it reads from the pipe. */
+    pid_t grandchild;
+    pid_t child = fork();
+    if (child == 0) {
+        if ((grandchild = fork()) == 0) _exit(sleep(60) > 0);
+        EXPECT(write(gate[1], &grandchild, sizeof grandchild) > 0);
+        _exit(!WIFSIGNALED(wait_for_exit(grandchild)));
+    }
+    EXPECT(read(gate[0], &grandchild, sizeof grandchild) > 0);
+    EXPECT(kill(grandchild, SIGTERM) == 0);
+    EXPECT(wait_for_exit(child) == 0);
+
     close(gate[0]);
     close(gate[1]);
     raise(SIGTERM);
