@@ -1,6 +1,7 @@
 //! Tells other threads whether a cache's background task has work to do.
 
 use std::future::poll_fn;
+use std::panic::RefUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,6 +17,9 @@ pub(super) struct Activity {
     handled: AtomicU64,
     task: AtomicWaker,
 }
+
+// The released caches are unwind safe, which the cell inside `AtomicWaker` would otherwise undo.
+impl RefUnwindSafe for Activity {}
 
 impl Activity {
     /// Returns `false` from the future's wake-up until the end of its next poll.
