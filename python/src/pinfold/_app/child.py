@@ -320,8 +320,11 @@ class _Child:
     async def _run_async(self, app: App, start: Frame) -> None:
         run, task, outcome = start["run"], app._tasks[start["name"]], _GIVE_BACK
         try:
-            if self._confirm(start):
-                outcome = _done(await attempt.run_async(task, self._running[run], start["payload"]))
+            running = self._running[run]
+            # Reporting the start of a job that is already stopped would use its only attempt.
+            is_stopped = running._is_cancelled and running._timeout is None
+            if not (is_stopped and running.is_last_attempt) and self._confirm(start):
+                outcome = _done(await attempt.run_async(task, running, start["payload"]))
         except BaseException as error:
             outcome = _failed(self._running[run], error)
         self._finish(run, outcome)

@@ -144,17 +144,19 @@ pub(super) struct Stop {
     pub(super) kill_at: Instant,
     /// Whether the reason lies outside the task, so that a finished handler's result counts.
     pub(super) is_external: bool,
+    /// The verdict on the child from which `ending` follows, if any.
+    pub(super) verdict: Option<Verdict>,
 }
 
 impl Stop {
     /// Returns the stop of a task that was cancelled, has timed out or has failed.
     pub(super) fn new(ending: Ending, kill_at: Instant) -> Stop {
-        Stop { ending, kill_at, is_external: false }
+        Stop { ending, kill_at, is_external: false, verdict: None }
     }
 
     /// Returns a stop for the sake of another task, a deployment or an outage.
     pub(super) fn external(ending: Ending, kill_at: Instant) -> Stop {
-        Stop { ending, kill_at, is_external: true }
+        Stop { ending, kill_at, is_external: true, verdict: None }
     }
 }
 
@@ -227,6 +229,16 @@ impl Slot {
         self.take_back_at = None;
         self.since = now.min(self.since);
         self.reported_at = self.since;
+
+        // A stop that has crossed this report would return the task, which must not start twice.
+        if self.shares_only_attempt()
+            && let Some((mut stop, duration)) = self.stopping.take()
+        {
+            if let Some(verdict) = &stop.verdict {
+                stop.ending = verdict.apply(self, false).ending;
+            }
+            self.stopping = Some((stop, duration));
+        }
     }
 
     /// Returns `true` if the child has been sent the task.

@@ -211,7 +211,8 @@ impl Pool {
             if is_suspect && slot.is_active() {
                 self.commands.push(PoolCommand::Suspect(Rc::clone(&slot.run.task)));
             }
-            stops.push((slot.run.id, Stop::external(ending, now + CLEANUP_TIME)));
+            let stop = Stop::external(ending, now + CLEANUP_TIME);
+            stops.push((slot.run.id, Stop { verdict: Some(verdict.clone()), ..stop }));
         }
         for (run, stop) in stops {
             self.stop_run(id, run, stop, now);

@@ -308,3 +308,17 @@ fn exiting_child_gets_the_grace_period_unless_such_children_pile_up() {
     recycle(&mut scene, 3);
     assert_eq!(scene.wait(SECOND / 20), ["Kill(1)"]);
 }
+
+#[test]
+fn only_attempt_does_not_return_if_its_call_is_reported_after_its_stop() {
+    for (is_called, ending) in [(true, "Failed t-3"), (false, "Interrupted t-3")] {
+        let mut scene = with_neighbour(limited());
+        scene.wait(SECOND);
+        scene.send(3, "async", terms(|terms| terms.runs_once = true));
+        assert!(scene.wait(CLEANUP_TIME).contains(&"Cancel t-3 1s".to_owned()));
+        if is_called {
+            scene.call(3);
+        }
+        assert_eq!(scene.obey(3), [ending]);
+    }
+}
