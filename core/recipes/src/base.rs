@@ -17,3 +17,7 @@ pub(crate) mod session;
 #[cfg(test)]
 pub(crate) mod stored_form;
 pub(crate) mod znode;
+
+/// A boxed future that, unlike `BoxFuture`, lets the public futures that await it stay `Sync`.
+pub(crate) type SyncBoxFuture<'a, T> =
+    std::pin::Pin<Box<dyn Future<Output = T> + Send + Sync + 'a>>;

@@ -1,11 +1,11 @@
 //! The queue of contenders under one parent znode. Locks, semaphores and elections are built on it.
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::internal::bind_writes;
 use pinfold_client::{Client, Error};
 
+use crate::base::SyncBoxFuture;
 use crate::base::bulk::read_each;
 use crate::lock::contender::{Blocker, Contender, Rule};
 use crate::lock::hold::Hold;
@@ -58,7 +58,11 @@ impl LockQueue {
 
     /// Joins the queue and waits, without a time limit, to become a holder. Dropping the future
     /// leaves the queue.
-    pub(crate) fn acquire(&self, mode: Mode, data: Bytes) -> BoxFuture<'_, Result<Hold, Error>> {
+    pub(crate) fn acquire(
+        &self,
+        mode: Mode,
+        data: Bytes,
+    ) -> SyncBoxFuture<'_, Result<Hold, Error>> {
         Box::pin(async move {
             let mut contender = self.enter(mode, data.clone()).await?;
             contender.wait_until_unblocked().await?;

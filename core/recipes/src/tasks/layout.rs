@@ -43,13 +43,13 @@ pub(crate) mod listing;
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use percent_encoding::percent_decode_str;
 use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error};
 
 use self::acl::QueueAcl;
 pub(crate) use self::creator::Creator;
+use crate::base::SyncBoxFuture;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::function_control::Setting;
 use crate::tasks::record::row_id::RowId;
@@ -287,7 +287,10 @@ impl Layout {
     }
 
     /// Creates the root, its ancestors and the queue's parent znodes if they do not exist.
-    pub(crate) fn prepare<'a>(&'a self, client: &'a Client) -> BoxFuture<'a, Result<(), Error>> {
+    pub(crate) fn prepare<'a>(
+        &'a self,
+        client: &'a Client,
+    ) -> SyncBoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             self.expire_acl();
             let listing = client.get_children(self.root());

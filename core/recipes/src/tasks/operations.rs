@@ -2,8 +2,8 @@
 //!
 //! The actors and the handles share them.
 //!
-//! The largest operations return a `BoxFuture`. An `async fn` would be compiled again in each crate
-//! that awaits it: the server, the bindings and the command line.
+//! The largest operations return a boxed future. An `async fn` would be compiled again in each
+//! crate that awaits it: the server, the bindings and the command line.
 
 pub(crate) mod aliases;
 pub(crate) mod call_receipts;

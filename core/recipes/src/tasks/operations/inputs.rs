@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::try_join_all;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error};
@@ -13,6 +13,7 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use tokio::time::Instant;
 
+use crate::base::SyncBoxFuture;
 use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::split;
@@ -109,7 +110,7 @@ pub(crate) fn check_inputs<'a>(
     client: &'a Client,
     layout: &'a Layout,
     tasks: &'a mut [(TaskHead, Bytes)],
-) -> BoxFuture<'a, Result<(), Error>> {
+) -> SyncBoxFuture<'a, Result<(), Error>> {
     Box::pin(async move {
         if !tasks.iter().any(|(head, _)| head.options.links.has_dependencies()) {
             return Ok(());

@@ -5,10 +5,11 @@
 //! have missed it.
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, Either, FutureExt, try_join_all};
+use futures::future::{Either, FutureExt, try_join_all};
 use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error, Stat};
 
+use crate::base::SyncBoxFuture;
 use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::znode::none_if_missing;
@@ -107,7 +108,7 @@ pub(crate) fn locate<'a>(
     client: &'a Client,
     layout: &'a Layout,
     task: &'a TaskId,
-) -> BoxFuture<'a, Result<Option<Location>, Error>> {
+) -> SyncBoxFuture<'a, Result<Option<Location>, Error>> {
     Box::pin(async move {
         // The server answers in order, so the reads follow the `sync`.
         let mut synced = Some(client.sync(layout.root()));

@@ -10,13 +10,13 @@ pub(crate) mod records;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp};
 use tokio::time::sleep;
 
 use self::records::{BATCH_LEN, Deleted, RecordHead};
+use crate::base::SyncBoxFuture;
 use crate::base::bulk;
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
@@ -56,7 +56,7 @@ impl RetentionSweep {
         &'a self,
         task: &'a TaskId,
         kind: RecordKind,
-    ) -> BoxFuture<'a, Result<bool, Error>> {
+    ) -> SyncBoxFuture<'a, Result<bool, Error>> {
         Box::pin(async move {
             let path = kind.path(&self.layout, task);
             let guard_count = usize::from(self.check.is_some());

@@ -10,11 +10,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{ConnectionLoss, NoAuth, Unimplemented};
 use pinfold_client::{AddWatchMode, Client, Error, ReadOp, Stat};
 
+use crate::base::SyncBoxFuture;
 use crate::base::bulk::{self, HeadReader, window};
 use crate::base::retry::Backoff;
 use crate::base::znode::none_if_missing;
@@ -145,7 +145,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Returns the next tasks, or `None` at the end.
-    pub(crate) fn next_page(&mut self) -> BoxFuture<'_, Result<Option<ListedTasks>, Error>> {
+    pub(crate) fn next_page(&mut self) -> SyncBoxFuture<'_, Result<Option<ListedTasks>, Error>> {
         Box::pin(async move {
             loop {
                 if !self.numbers.is_empty()
@@ -186,7 +186,7 @@ impl<'a> Scan<'a> {
     pub(crate) fn read<'f>(
         &'f mut self,
         listed: &'f [(TaskId, Place)],
-    ) -> BoxFuture<'f, Result<Vec<(TaskId, Location)>, Error>> {
+    ) -> SyncBoxFuture<'f, Result<Vec<(TaskId, Location)>, Error>> {
         Box::pin(async move {
             let mut found = Vec::with_capacity(listed.len());
             let mut moved = self.read_in_place(listed, &mut found).await?;

@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, FutureExt, try_join, try_join_all};
+use futures::future::{FutureExt, try_join, try_join_all};
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error, Stat};
 use pinfold_system::internal::lock;
@@ -18,6 +18,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::counts::StateCounts;
+use crate::base::SyncBoxFuture;
 use crate::base::bulk::{HeadReader, read_all};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
@@ -123,7 +124,7 @@ impl StateReader {
     pub(crate) fn classify(
         &self,
         tasks: Vec<FoundTask>,
-    ) -> BoxFuture<'_, Result<Vec<(FoundTask, Standing)>, Error>> {
+    ) -> SyncBoxFuture<'_, Result<Vec<(FoundTask, Standing)>, Error>> {
         Box::pin(async move {
             let assigned = tasks.iter().filter(|task| task.place == TaskState::Assigned);
             let workers: BTreeSet<_> = assigned.map(|task| task.worker.clone()).collect();
@@ -159,7 +160,7 @@ impl StateReader {
     pub(crate) fn explain<'a>(
         &'a self,
         task: &'a FoundTask,
-    ) -> BoxFuture<'a, Result<(Standing, Option<WaitReason>), Error>> {
+    ) -> SyncBoxFuture<'a, Result<(Standing, Option<WaitReason>), Error>> {
         Box::pin(async move {
             let standing = self.standing(task).await?;
             let read = || followed(&self.client, &self.layout, task.head.scheduling.follows);

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use futures::future::{BoxFuture, join, join_all};
+use futures::future::{join, join_all};
 use pinfold_client::Error;
 
 use super::{MAX_IN_FLIGHT, StateReader};
+use crate::base::SyncBoxFuture;
 use crate::base::bulk::window;
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::model::task::{FoundTask, PLACES, TaskState};
@@ -17,7 +18,7 @@ use crate::tasks::record::compact::CompactId;
 
 impl StateReader {
     /// Reads `root` and everything that it depends on, after all completed writes.
-    pub(crate) fn workflow(&self, root: CompactId) -> BoxFuture<'_, Result<Workflow, Error>> {
+    pub(crate) fn workflow(&self, root: CompactId) -> SyncBoxFuture<'_, Result<Workflow, Error>> {
         Box::pin(async move {
             let (synced, has_pages) = join(self.sync(), self.has_pages()).await;
             synced?;
