@@ -63,8 +63,8 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("47c6b2b8", "pub use pinfold_server::embedded::Link"),
     ("47c6b2b8", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     // These sealed traits are unchanged too. The one required method of each is hidden.
-    ("47c6b2b8", "pinfold_recipes::Arguments has only the required methods {}"),
-    ("47c6b2b8", "pinfold_recipes::Parameters has only the required methods {}"),
+    ("76c5615f", "pinfold_recipes::Arguments has only the required methods {}"),
+    ("76c5615f", "pinfold_recipes::Parameters has only the required methods {}"),
     // The default is still one day. It is a constant, so that an explicit value can be recognized.
     ("4478510d", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
     // pytest supplies the parameters of a fixture.
