@@ -60,8 +60,8 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("10b8943", "pub fn pinfold_recipes::TaskId::hash<__H: Hasher>(&self, &mut __H)"),
     // `Link` is unchanged. It is defined in a hidden module, and rustdoc resolves it only for the
     // current sources, whose hidden items are included.
-    ("47c6b2b8", "pub use pinfold_server::embedded::Link"),
-    ("47c6b2b8", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
+    ("76c5615f", "pub use pinfold_server::embedded::Link"),
+    ("76c5615f", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     // These sealed traits are unchanged too. The one required method of each is hidden.
     ("76c5615f", "pinfold_recipes::Arguments has only the required methods {}"),
     ("76c5615f", "pinfold_recipes::Parameters has only the required methods {}"),
