@@ -197,6 +197,7 @@ impl Recorder {
             let stopwatch = Stopwatch::start(&plan.pids)?;
             tokio::time::sleep(plan.duration).await;
             done.await;
+            self.wait_for_first_operation().await;
             let usage = stopwatch.stop()?;
             self.is_measuring.set(false);
             self.is_finished.set(true);
@@ -206,6 +207,15 @@ impl Recorder {
         let measured = supervise(&mut sessions, measurement).await?;
         join_all(sessions).await?;
         Ok(measured)
+    }
+
+    /// Waits for at most 10 s until an operation is recorded. On a busy machine, a single reply can
+    /// take longer than a short measurement.
+    async fn wait_for_first_operation(&self) {
+        let deadline = Instant::now() + Duration::from_secs(10);
+        while self.histogram.borrow().is_empty() && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 }
 
