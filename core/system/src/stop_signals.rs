@@ -1,8 +1,9 @@
 //! Catches SIGTERM and SIGINT for a while.
 //!
-//! A process that a leader forks gets the previous actions back. One that a worker forks takes them
-//! only for a signal from its parent, the worker or itself. A signal to the whole group thus leaves
-//! a job its grace period, and a handler can still terminate what it has forked.
+//! If a leader forks, the child process restores the previous signal actions. If a worker forks,
+//! the child ignores both signals unless the sender is its parent, the worker or the child itself.
+//! A signal to the process group therefore does not shorten a job's grace period, and a handler can
+//! still terminate its own child processes.
 
 #![allow(unsafe_code, reason = "no safe wrapper restores a signal's action or runs at a fork")]
 

@@ -142,7 +142,7 @@ def test_repeated_signals_end_the_wait_for_a_dead_link(server: pinfold.Server, k
 
 
 def test_worker_still_stops_if_its_first_interrupt_is_swallowed(server: pinfold.Server) -> None:
-    # Under gevent, the signal handler can likewise raise its exception in a job's greenlet.
+    # This simulates gevent, where the KeyboardInterrupt can be raised in a job's greenlet.
     work = """
 try:
     signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None)
