@@ -67,7 +67,7 @@ async function build() {
   const { platformName } = await import("./dist/host/platform.js");
   const platform = platformName();
   console.error(
-    "pinfold: building the native module and the executable, which takes a few minutes",
+    "pinfold: building the native module and the executable, which can take 15 minutes",
   );
   const targets = ["-p", "pinfold-node", "-p", "pinfold", "--lib", "--bin", "pinfold"];
   const messageFormat = "--message-format=json-render-diagnostics";
