@@ -27,6 +27,7 @@ To run a single test, name its part and pass a filter after `--`:
   cargo x test python -- -k lock             Arguments for pytest
   cargo x test node -- lock                  Part of a file name or of a test title
   cargo x test jobs -- retry                 Part of the name of a case
+  cargo x test handover -- -k sigterm        Arguments for pytest
   cargo x test c -- recipes/locks            Part of a file name
   cargo x test kotlin -- HeldTest            CLASS or CLASS#METHOD
   cargo x test sim -- --debug --seeds 7..8   Options of the part's command (see --list)";
@@ -107,9 +108,18 @@ pub(crate) fn run(mut args: Args) -> Result<()> {
     } else {
         &[BASIC]
     };
-    let stages = levels.iter().copied().flatten();
-    let outcomes: Vec<_> = stages.flat_map(|stage| runner.run_stage(stage)).collect();
-    print_summary(&outcomes, runner.seconds())
+
+    let mut outcomes = Vec::new();
+    for level in levels {
+        let started = Instant::now();
+        let ended: Vec<_> = level.iter().flat_map(|stage| runner.run_stage(stage)).collect();
+        // A run that is killed in its second level still has the summary of the first.
+        if !ended.is_empty() {
+            print_summary(&ended, started.elapsed().as_secs());
+        }
+        outcomes.extend(ended);
+    }
+    print_totals(&outcomes)
 }
 
 impl Runner<'_> {
@@ -179,24 +189,27 @@ impl Runner<'_> {
     }
 }
 
-/// Prints the last lines of each failed part, a row for each part, the skipped checks, and finally
-/// the line `N passed, N failed`.
-fn print_summary(outcomes: &[Outcome], seconds: u64) -> Result<()> {
+/// Prints the last lines of each failed part of a level, and a row for each part.
+fn print_summary(outcomes: &[Outcome], seconds: u64) {
     let failed_parts = outcomes.iter().filter(|outcome| outcome.report.failed > 0);
-    for outcome in failed_parts.clone().filter(|outcome| !outcome.output.is_empty()) {
+    for outcome in failed_parts.filter(|outcome| !outcome.output.is_empty()) {
         let lines: Vec<_> = outcome.output.lines().collect();
         let last_lines = lines[lines.len().saturating_sub(REPEATED_LINES)..].join("\n");
         println!("==== last lines of {}\n{last_lines}", outcome.name);
     }
+
     println!();
-    let (mut total_passed, mut total_failed) = (0, 0);
     for Outcome { name, report: Report { passed, failed, .. }, duration, .. } in outcomes {
         let (status, seconds) = (if *failed == 0 { "ok" } else { "FAILED" }, duration.as_secs());
         println!("{name:16} {status:7} {passed:6} passed {failed:4} failed {seconds:5} s");
-        total_passed += passed;
-        total_failed += failed;
     }
     println!("{:16} {seconds:39} s", "all");
+}
+
+/// Prints the skipped checks of all levels, and finally the line `N passed, N failed`.
+fn print_totals(outcomes: &[Outcome]) -> Result<()> {
+    let total_passed: usize = outcomes.iter().map(|outcome| outcome.report.passed).sum();
+    let mut total_failed: usize = outcomes.iter().map(|outcome| outcome.report.failed).sum();
     for check in outcomes.iter().flat_map(|outcome| &outcome.report.omitted) {
         println!("skipped: {check}");
     }
@@ -205,8 +218,10 @@ fn print_summary(outcomes: &[Outcome], seconds: u64) -> Result<()> {
         total_failed += usize::from(step::is_ci());
     }
     println!("{total_passed} passed, {total_failed} failed");
+
     // The error goes to standard error, so the totals remain the last line of standard output. It
     // names the parts, because a log viewer may show only the end of the table.
+    let failed_parts = outcomes.iter().filter(|outcome| outcome.report.failed > 0);
     let names: Vec<_> = failed_parts.map(|outcome| outcome.name).collect();
     ensure!(names.is_empty(), "some tests did not pass in: {}", names.join(", "));
     ensure!(total_failed == 0, "some checks were skipped, which is an error with CI=true");

@@ -26,7 +26,7 @@ use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 use std::fs;
 use std::path::{Path, PathBuf};
-use suites::Suite;
+use suites::{Selection, Suite};
 use xtask::build::release::{RELEASES, Release};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
@@ -60,11 +60,11 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("10b8943", "pub fn pinfold_recipes::TaskId::hash<__H: Hasher>(&self, &mut __H)"),
     // `Link` is unchanged. It is defined in a hidden module, and rustdoc resolves it only for the
     // current sources, whose hidden items are included.
-    ("76c5615f", "pub use pinfold_server::embedded::Link"),
-    ("76c5615f", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
+    ("e6653b07", "pub use pinfold_server::embedded::Link"),
+    ("e6653b07", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     // These sealed traits are unchanged too. The one required method of each is hidden.
-    ("76c5615f", "pinfold_recipes::Arguments has only the required methods {}"),
-    ("76c5615f", "pinfold_recipes::Parameters has only the required methods {}"),
+    ("e6653b07", "pinfold_recipes::Arguments has only the required methods {}"),
+    ("e6653b07", "pinfold_recipes::Parameters has only the required methods {}"),
     // The default is still one day. It is a constant, so that an explicit value can be recognized.
     ("4478510d", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
     // pytest supplies the parameters of a fixture.
@@ -88,8 +88,9 @@ const ACCEPTED: &[(&str, &str)] = &[
 pub(crate) struct Args {
     /// Run only these checks [default: all]
     checks: Vec<Check>,
-    /// Skip c-tests, and rust-api and shared-queue, which compile the releases on their first run
-    #[arg(long, conflicts_with = "checks")]
+    /// Run only the released tests that have since been edited, compare the Rust API only with the
+    /// newest release, and skip c-tests and shared-queue unless they are named
+    #[arg(long)]
     quick: bool,
     /// Add the current flags, settings and format versions to the lists of the newest release
     #[arg(long, conflicts_with_all = ["checks", "quick"])]
@@ -136,7 +137,8 @@ type Comparison = Box<dyn Fn(&Release) -> Result<Vec<String>>>;
 /// A check that is ready to run.
 enum Prepared {
     Comparison(Comparison),
-    Suite(Suite),
+    /// The suite is `None` if none of its tests is selected.
+    Suite(Option<Suite>),
 }
 
 pub(crate) fn run(args: Args) -> Result<()> {
@@ -148,14 +150,14 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let mut checks = args.checks;
     if checks.is_empty() {
         checks.extend(Check::value_variants());
+        checks.retain(|check| !(args.quick && matches!(check, Check::CTests | Check::SharedQueue)));
     }
-    if args.quick {
-        checks
-            .retain(|check| !matches!(check, Check::CTests | Check::RustApi | Check::SharedQueue));
-    }
+
     let releases = RELEASES.iter().copied().map(Release::extract).collect::<Result<Vec<_>>>()?;
     // The suites replace parts of the sources, so they need a copy that no comparison reads.
     let newest = Release::extract(RELEASES[RELEASES.len() - 1])?;
+    let selection = if args.quick { Selection::edited_since(&newest)? } else { Selection::All };
+
     let mut steps = Steps::new(checks.len());
     let mut failures = Vec::new();
     let mut running = Vec::new();
@@ -166,17 +168,21 @@ pub(crate) fn run(args: Args) -> Result<()> {
             step::skip(format!("the {name} compatibility check"), reason);
             continue;
         }
-        match check.prepare(&newest) {
+        match check.prepare(&newest, &selection) {
             Ok(Prepared::Comparison(compare)) => {
-                for release in &releases {
+                // The first comparison with a release's Rust API compiles that release.
+                let is_brief = args.quick && check == Check::RustApi;
+                for release in &releases[if is_brief { releases.len() - 1 } else { 0 }..] {
                     let outcome = compare(release).and_then(|found| verdict(release, found));
                     let label = format!("{name} {}", release.commit);
                     step::record_result(&label, outcome, &mut failures);
                 }
             }
-            Ok(Prepared::Suite(suite)) => {
+            Ok(Prepared::Suite(None)) => eprintln!("{name}: no released test has been edited"),
+            Ok(Prepared::Suite(Some(suite))) => {
                 let label = format!("{name} {}", newest.commit);
-                running.push((label, std::thread::spawn(move || suites::run(&name, suite))));
+                let run = move || suites::run(&name, suite, !args.quick);
+                running.push((label, std::thread::spawn(run)));
             }
             Err(error) => step::record_result(&name, Err(error), &mut failures),
         }
@@ -208,12 +214,12 @@ impl Check {
     }
 
     /// Installs the check's tools and does the work that all releases share.
-    fn prepare(self, newest: &Release) -> Result<Prepared> {
+    fn prepare(self, newest: &Release, selection: &Selection) -> Result<Prepared> {
         let comparison = match self {
-            Check::PythonTests => return suites::python(newest).map(Prepared::Suite),
-            Check::NodeTests => return suites::node(newest).map(Prepared::Suite),
-            Check::CTests => return suites::c(newest).map(Prepared::Suite),
-            Check::CliTests => return suites::cli(newest).map(Prepared::Suite),
+            Check::PythonTests => return suites::python(newest, selection).map(Prepared::Suite),
+            Check::NodeTests => return suites::node(newest, selection).map(Prepared::Suite),
+            Check::CTests => return suites::c(newest).map(Some).map(Prepared::Suite),
+            Check::CliTests => return suites::cli(newest, selection).map(Prepared::Suite),
             Check::C => c::prepare(),
             Check::Python => python::prepare(),
             Check::Node => node::prepare(),

@@ -3,7 +3,7 @@
 use super::executables;
 use crate::build::workspace;
 use crate::step::{self, Platform};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::process::Command;
 
 /// Run the unit and integration tests of the product and of `cargo x`
@@ -62,14 +62,38 @@ pub fn run_and_count(command: &mut Command) -> Result<()> {
 
 /// Runs a `cargo test` command and calls `report` with the numbers of passed and failed tests.
 ///
-/// The output of the command is shown as it arrives. Fails if `report` or the command fails.
+/// The output of the command is shown as it arrives. Fails if `report` or the command fails, or if
+/// the command's filter matches no test.
 pub fn run(command: &mut Command, report: impl FnOnce(usize, usize) -> Result<()>) -> Result<()> {
-    let (mut passed, mut failed) = (0, 0);
+    let (mut executables, mut passed, mut failed) = (0, 0, 0);
     let result = step::run_inspecting(command, |line| {
         if let Some(counts) = line.strip_prefix("test result: ").map(step::parse_counts) {
+            executables += 1;
             passed += counts.0;
             failed += counts.1;
         }
     });
-    report(passed, failed).and(result)
+    report(passed, failed).and(result)?;
+
+    // With `--list` or `--no-run`, no executable reports a result.
+    ensure!(executables == 0 || passed > 0, "no test matches the filter of {command:?}");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    fn run(output: &str) -> anyhow::Result<()> {
+        super::run(Command::new("printf").arg(output), |_, _| Ok(()))
+    }
+
+    #[test]
+    fn filter_that_matches_no_test_is_an_error() {
+        let none = "test result: ok. 0 passed; 0 failed; 0 ignored; 9 filtered out\n";
+        let one = "test result: ok. 1 passed; 0 failed; 0 ignored; 8 filtered out\n";
+        assert!(run(none).unwrap_err().to_string().contains("no test matches"));
+        run(&format!("{none}{one}")).unwrap();
+        run("config::defaults: test\n").unwrap();
+    }
 }

@@ -4,16 +4,20 @@
 //! examples. Only the package, library or program under test is replaced.
 
 mod exclusions;
+mod selection;
+
+pub(super) use selection::Selection;
 
 use super::{fixtures, read, rust};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 use xtask::build::release::Release;
 use xtask::build::{capi, node, python, workspace};
-use xtask::step;
 use xtask::test::{executables, parallel};
+use xtask::{files, step};
 
 /// The crates that the released tests of the `pinfold` program import.
 const CLI_DEPENDENCIES: &[&str] = &[
@@ -86,9 +90,11 @@ impl Outcomes {
 }
 
 /// Runs the suite of the check `name`, and compares its failures with the list of exclusions.
-pub(super) fn run(name: &str, suite: Suite) -> Result<()> {
-    let exclusions = exclusions::parse(&read(&fixtures().join(exclusions::LIST))?, name)?;
+/// `is_complete` is whether the suite has all of the release's tests.
+pub(super) fn run(name: &str, suite: Suite, is_complete: bool) -> Result<()> {
+    let mut exclusions = exclusions::parse(&read(&fixtures().join(exclusions::LIST))?, name)?;
     let outcomes = suite()?;
+    exclusions.retain(|exclusion| is_complete || exclusion.has_run(&outcomes));
     ensure!(!outcomes.passed.is_empty(), "{}no test has passed", outcomes.log);
     let problems = exclusions::problems(&exclusions, &outcomes);
     if !problems.is_empty() {
@@ -104,14 +110,27 @@ pub(super) fn run(name: &str, suite: Suite) -> Result<()> {
     step::fail_if_any(&problems)
 }
 
-pub(super) fn python(release: &Release) -> Result<Suite> {
+pub(super) fn python(release: &Release, selection: &Selection) -> Result<Option<Suite>> {
+    let mut tests = files::below(&release.path("python/tests"))?;
+    tests.retain(|file| {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        name.starts_with("test_") && !file.starts_with(release.path("python/tests/frameworks"))
+    });
+    let tests = selection.apply(release, "python/tests", tests)?;
+    if tests.is_empty() {
+        return Ok(None);
+    }
+
     // The interpreter imports the package from the working tree.
     let mut pytest = python::pytest(&python::test_interpreter()?, &release.path("python"));
     let plugin = workspace::root().join("python/tests/report_encoding.py");
     fs::copy(plugin, release.path("python/report_encoding.py"))?;
     pytest.args(["-p", "report_encoding", "--continue-on-collection-errors"]);
     pytest.args(["--color=no", "-rpfE"]);
-    Ok(Box::new(move || Outcomes::collect(&mut pytest, 1, parse_pytest)))
+    if let Selection::Edited(_) = selection {
+        pytest.args(tests);
+    }
+    Ok(Some(Box::new(move || Outcomes::collect(&mut pytest, 1, parse_pytest))))
 }
 
 /// Parses a line of pytest's summary, such as `FAILED tests/a.py::test_b[case] - message`.
@@ -126,23 +145,28 @@ fn parse_pytest(outcomes: &mut Outcomes, line: &str) {
     }
 }
 
-pub(super) fn node(release: &Release) -> Result<Suite> {
-    node::replace_released_package(release)?;
+pub(super) fn node(release: &Release, selection: &Selection) -> Result<Option<Suite>> {
     let package = release.path("node");
+    let tests = selection.apply(release, "node/test", node::test_files(&package)?)?;
+    if tests.is_empty() {
+        return Ok(None);
+    }
+
+    node::replace_released_package(release)?;
     fs::write(package.join("reporter.mjs"), include_str!("suites/reporter.mjs"))?;
     let mut runner = node::test_runner(&package);
     // This limit ends a file whose test waits for something that no longer happens.
     runner.arg("--test-timeout=300000");
     runner.args(["--test-reporter=./reporter.mjs", "--test-reporter-destination=stdout"]);
     runner.args(["--test-reporter=spec", "--test-reporter-destination=stderr"]);
-    runner.args(node::test_files(&package)?);
-    Ok(Box::new(move || {
+    runner.args(tests);
+    Ok(Some(Box::new(move || {
         Outcomes::collect(&mut runner, 1, |outcomes, line| match line.split_once(' ') {
             Some(("PASSED", test)) => outcomes.record(test, true),
             Some(("FAILED", test)) => outcomes.record(test, false),
             _ => outcomes.log_line(line),
         })
-    }))
+    })))
 }
 
 /// Compiles the released C tests with the current header. The check `c` compares the two ABIs.
@@ -166,7 +190,12 @@ pub(super) fn c(release: &Release) -> Result<Suite> {
 
 /// Links the released tests of the `pinfold` program to the current crates, so that the servers
 /// that they embed are current too.
-pub(super) fn cli(release: &Release) -> Result<Suite> {
+pub(super) fn cli(release: &Release, selection: &Selection) -> Result<Option<Suite>> {
+    let filters = cli_filters(release, selection)?;
+    if filters.is_empty() {
+        return Ok(None);
+    }
+
     let package = release.path("server/cli");
     let executable = release.path("cli-tests");
     let mut rustc = Command::new("rustc");
@@ -174,10 +203,10 @@ pub(super) fn cli(release: &Release) -> Result<Suite> {
     rustc.args(rust::extern_arguments(CLI_DEPENDENCIES)?).arg(package.join("tests/cli/main.rs"));
     rustc.env("CARGO_BIN_EXE_pinfold", workspace::server_binary()?);
     rustc.env("CARGO_MANIFEST_DIR", &package);
-    Ok(Box::new(move || {
+    Ok(Some(Box::new(move || {
         step::output(&mut rustc)?;
         let mut tests = Command::new(executable);
-        executables::set_threads(tests.current_dir(package));
+        executables::set_threads(tests.current_dir(package).args(filters));
         Outcomes::collect(&mut tests, 101, |outcomes, line| {
             match line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... ")) {
                 Some((test, "ok")) => outcomes.record(test, true),
@@ -185,7 +214,26 @@ pub(super) fn cli(release: &Release) -> Result<Suite> {
                 _ => outcomes.log_line(line),
             }
         })
-    }))
+    })))
+}
+
+/// Returns a filter for each selected module of the `pinfold` program's tests.
+fn cli_filters(release: &Release, selection: &Selection) -> Result<Vec<String>> {
+    let Selection::Edited(_) = selection else { return Ok(vec![String::new()]) };
+    let root = release.path("server/cli/tests/cli");
+    let mut modules = Vec::new();
+    for file in files::below(&root)? {
+        let source = read(&file)?;
+        if source.contains("#[test]") || source.contains("#[tokio::test") {
+            modules.push(file);
+        }
+    }
+
+    let filter = |file: PathBuf| -> Result<String> {
+        let module = file.strip_prefix(&root)?.with_extension("");
+        Ok(format!("{}::", module.to_string_lossy().replace('/', "::")))
+    };
+    selection.apply(release, "server/cli/tests", modules)?.into_iter().map(filter).collect()
 }
 
 #[cfg(test)]

@@ -20,6 +20,10 @@ impl Exclusion {
     fn covers(&self, test: &str) -> bool {
         test.strip_prefix(&self.test).is_some_and(|rest| rest.is_empty() || rest.starts_with('['))
     }
+
+    pub(super) fn has_run(&self, outcomes: &Outcomes) -> bool {
+        outcomes.passed.iter().chain(&outcomes.failed).any(|test| self.covers(test))
+    }
 }
 
 /// Validates the whole list, and returns the exclusions of `check`.
@@ -55,7 +59,7 @@ pub(super) fn problems(exclusions: &[Exclusion], outcomes: &Outcomes) -> Vec<Str
             continue;
         }
         let Exclusion { line, test, may_pass } = exclusion;
-        if !outcomes.passed.iter().any(|test| exclusion.covers(test)) {
+        if !exclusion.has_run(outcomes) {
             problems.push(format!("{LIST}:{line}: the release has no test {test}"));
         } else if !may_pass {
             problems.push(format!("{LIST}:{line}: {test} passes; remove its exclusion"));
