@@ -182,7 +182,7 @@ impl AppWorker {
         self.candidacy = None;
     }
 
-    /// Accepts no new jobs, and gives the running handlers `grace` to finish. The remaining jobs
+    /// Starts no more jobs, and gives the running handlers `grace` to finish. The remaining jobs
     /// are then revoked, and their handlers have one second to return.
     ///
     /// Returns `true` if the worker has settled all jobs and has unregistered.
@@ -251,6 +251,8 @@ async fn run_master(
 }
 
 async fn drain_within(worker: &Worker, grace: Duration, stragglers: Stragglers) -> bool {
+    worker.request_drain();
+    worker.host().withdraw_uncalled();
     let drain = async |limit| timeout(limit, worker.drain()).await.is_ok();
     if drain(grace).await {
         return true;

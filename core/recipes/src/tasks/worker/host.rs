@@ -165,6 +165,11 @@ impl HostHandle {
         self.held_tasks.update(|table| table.free_slot(held.task(), held.token()));
     }
 
+    /// Returns the tasks whose handlers have not been called to the queue, and starts no more.
+    pub(crate) fn withdraw_uncalled(&self) {
+        self.held_tasks.update(TaskTable::withdraw_uncalled);
+    }
+
     /// Waits until every slot is free, including those of revoked tasks.
     pub(crate) async fn wait_for_handlers(&self) {
         self.held_tasks.wait_until(TaskTable::are_slots_free).await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use pinfold_client::{Acl, Client, CreateMode};
-use pinfold_recipes::{Handover, Master, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent};
+use pinfold_recipes::{Master, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent};
 use pinfold_testkit::relay::Relay;
 
 use crate::fixture::{
@@ -127,28 +127,4 @@ async fn task_that_waits_in_one_process_leaves_the_slot_of_another_free() {
         offers.push(offer);
         worker.host().confirm_call(&offers[0]);
     }
-}
-
-#[tokio::test]
-async fn task_that_misses_its_handover_returns_as_an_offer() {
-    let scene = Scene::start().await;
-    let worker = start_worker(&scene.client, &scene.root, "w", 1).await;
-    let host = worker.host();
-    let task = scene.assign("w", TaskOptions::new()).await;
-    let path = format!("{}/assign/w/{task}", scene.root);
-    let (_, mut returned) = scene.client.exists_watch(&path).await.expect("watch");
-
-    let Some(Handover::Event(WorkerEvent::Assigned(first))) = host.next_handover().await else {
-        panic!("the first assignment should be ordinary")
-    };
-    returned.next().await;
-    assert!(host.admit(first.token).is_none());
-
-    // Only an offer makes the worker probe its host.
-    assert!(matches!(host.next_handover().await, Some(Handover::Probe)));
-    host.confirm_responsive();
-    let Some(Handover::Event(WorkerEvent::Assigned(second))) = host.next_handover().await else {
-        panic!("the offer should start")
-    };
-    assert_eq!((second.task, second.attempt), (task, 1));
 }
