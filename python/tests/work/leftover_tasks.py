@@ -1,0 +1,72 @@
+"""An application whose async tasks await threads and programs that outlive a cancellation."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from multiprocessing import get_context
+from pathlib import Path
+
+import pinfold
+
+app = pinfold.App("/hazards")
+executor = ThreadPoolExecutor(2)
+processes = ProcessPoolExecutor(1, get_context("fork"))
+
+if os.environ.get("EVENT_LOOP") == "uvloop":
+    import uvloop
+
+    loop = uvloop.new_event_loop()
+    loop.set_default_executor(ThreadPoolExecutor(2))
+    asyncio.set_event_loop(loop)
+
+
+def announce() -> None:
+    task = pinfold.current_task()
+    os.write(1, f"started {task.id} attempt={task.attempt} pid={os.getpid()}\n".encode())
+
+
+def write_until(name: str, attempt: int) -> None:
+    while not Path(name).exists():
+        os.write(1, f"writing attempt={attempt} pid={os.getpid()}\n".encode())
+        time.sleep(0.02)
+
+
+@app.task(initial_backoff=0)
+async def write(through: str) -> None:
+    """Writes lines until the file `release` exists, but only in its first attempt."""
+    announce()
+    if pinfold.current_task().attempt > 1:
+        # This gives the first attempt time to write again.
+        await asyncio.sleep(0.2)
+    elif through == "to_thread":
+        await asyncio.to_thread(write_until, "release", 1)
+    elif through == "program":
+        script = "while :; do echo writing attempt=1 pid=$$; sleep 0.02; done"
+        await (await asyncio.create_subprocess_shell(script)).wait()
+    else:
+        pool = executor if through == "executor" else processes
+        await asyncio.get_running_loop().run_in_executor(pool, write_until, "release", 1)
+
+
+@app.task
+async def release_when_cancelled() -> None:
+    try:
+        await write("to_thread")
+    finally:
+        asyncio.get_running_loop().call_later(0.1, Path("release").touch)
+
+
+@app.task
+async def wait_for_file(name: str) -> int:
+    announce()
+    while not os.access(name, os.F_OK):  # noqa: ASYNC110 - another process creates the file
+        await asyncio.sleep(0.02)
+    return os.getpid()
+
+
+@app.task
+async def pid() -> int:
+    return await asyncio.to_thread(os.getpid)
