@@ -188,6 +188,16 @@ impl Client {
         item::list(py, self.inner.drain(max))
     }
 
+    /// Like `drain`, but the caller must call `admit_task` just before the handler of each task.
+    fn drain_unadmitted<'py>(&self, py: Python<'py>, max: usize) -> PyResult<Bound<'py, PyList>> {
+        item::list(py, self.inner.drain_unadmitted(max))
+    }
+
+    /// Returns `True` if the handler of the task with the fencing token `token` may be called now.
+    fn admit_task(&self, worker: u64, token: i64) -> bool {
+        self.inner.admit_task(worker, token).is_some()
+    }
+
     /// Like `drain`, but only removes the losses and the earlier items of their recipes.
     fn drain_losses<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         let mut losses = VecDeque::new();

@@ -43,6 +43,8 @@ class Dispatcher:
         self._native = native
         self._process = os.getpid()
         self.router = Router(native, self.call_now, lambda *_: None)
+        self.take_items: Callable[[int], list[Any]] = native.drain
+        """Removes items from the inbox. A worker that admits its own tasks replaces it."""
         self._is_started = False
         # Holds the thread that runs the callbacks. A thread claims that role with `setdefault`
         # instead of a lock, which would deadlock a signal handler that closes the client.
@@ -164,7 +166,7 @@ class Dispatcher:
         # A callback may fork, and the child must leave the parent's items alone.
         while not self.router.closed and os.getpid() == self._process:
             # Take one item at a time, so that a loss only waits for the running callback.
-            if items := self._native.drain(1):
+            if items := self.take_items(1):
                 self.router.route(items)
                 thread.join_substitute()
             elif not self._native.wait(None):

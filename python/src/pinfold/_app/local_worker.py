@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from .. import _conversion as to
+from .._client.greenlets import interrupter
 from .._client.limit import seconds
 from .._dispatcher import logger
 from .._native import Op
 from .._recipes.tasks.failure import GiveBack
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS, on_stop_request, run_blocking
-from .._vocabulary import ClosedError, InvalidHandleError
+from .._vocabulary import ClosedError, InvalidHandleError, RecipeEvent, RecipeEventKind
 from ..client import Client
 from ..errors import Error
 from ..recipes import Assignment, Worker
@@ -33,6 +34,9 @@ from .task import AsyncTask, DefinedTask
 
 if TYPE_CHECKING:
     from .app import App
+
+_MAX_MISSED_HANDOVERS = 2
+"""How many deadlines in a row the event loop may miss before a job is admitted without it."""
 
 
 class LocalWorker:
@@ -91,19 +95,24 @@ class LocalWorker:
 
     def _run(self, grace: float) -> None:
         """Runs the worker until SIGTERM or SIGINT arrives."""
-
-        def interrupt(_: int) -> None:
-            raise KeyboardInterrupt
-
         seconds(grace)
-        is_started = False
+        is_starting, is_requested = True, False
+        interrupt = interrupter(lambda: is_starting)
+
+        def on_request(_: int) -> None:
+            nonlocal is_requested
+            is_requested = True
+            interrupt()
+
         try:
             # The exception unwinds the lifespans that have started.
-            with suppress(KeyboardInterrupt), on_stop_request(interrupt):
-                # This thread only waits, so the handlers can use the loop of the import.
-                self._start(loop_of_thread() if self._app._needs_event_loop else None)
-                is_started = True
-            if is_started and self._worker is not None:
+            with suppress(KeyboardInterrupt), on_stop_request(on_request):
+                try:
+                    # This thread only waits, so the handlers can use the loop of the import.
+                    self._start(loop_of_thread() if self._app._needs_event_loop else None)
+                finally:
+                    is_starting = False
+            if self._worker is not None and not is_requested:
                 run_blocking(self._worker, grace, ignores_copies=True)
         finally:
             self.stop(0)
@@ -133,7 +142,11 @@ class LocalWorker:
 
 
 class _Runner(Worker):
-    """The worker of an application. The core starts and stops its master candidate."""
+    """The worker of an application. The core starts and stops its master candidate.
+
+    Until a job is admitted, the core can take it back without using an attempt. An async job is
+    therefore admitted on its event loop, just before its handler is called.
+    """
 
     def __init__(
         self,
@@ -146,6 +159,10 @@ class _Runner(Worker):
         super().__init__(client, app.root, capacity=capacity, abilities=tuple(abilities))
         self._app, self._run_coroutine = app, run_coroutine
         self._running: dict[Assignment, RunningTask] = {}
+        # The number of consecutive hand-overs of which the event loop has admitted no job.
+        self._missed_handovers = 0
+        # The client has no other worker.
+        client._dispatcher.take_items = client._native.drain_unadmitted
         for name, task in app._tasks.items():
             self.task(name=name)(partial(self._attempt, task))
 
@@ -165,7 +182,39 @@ class _Runner(Worker):
             {name: task.name for name, task in app._tasks.items() if name != task.name},
         )
 
+    def _handle(self, event: RecipeEvent) -> None:
+        is_async = isinstance(self._app._tasks.get(event.item), AsyncTask)
+        if event.kind is not RecipeEventKind.ASSIGNED or is_async or self._admit(event.token):
+            super()._handle(event)
+
+    def _admit(self, token: int) -> bool:
+        return bool(self._client._native.admit_task(self._recipe, token))
+
     def _attempt(self, task: DefinedTask[..., Any], it: Assignment) -> bytes:
+        if not isinstance(task, AsyncTask):
+            with self._track(it) as running:
+                return attempt.run(task, running, it.payload, self._run_coroutine)
+
+        # A loop whose steps outlast every deadline would otherwise never start a job.
+        missed = self._missed_handovers
+        is_admitted = missed >= _MAX_MISSED_HANDOVERS and self._admit(it.token)
+
+        async def run() -> bytes:
+            if not (is_admitted or self._admit(it.token)):
+                # The jobs that have waited together count once.
+                if self._missed_handovers == missed:
+                    self._missed_handovers += 1
+                raise GiveBack
+            self._missed_handovers = 0
+            with self._track(it) as running:
+                return await attempt.run_async(task, running, it.payload)
+
+        result: bytes = self._run_coroutine(run())
+        return result
+
+    @contextmanager
+    def _track(self, it: Assignment) -> Iterator[RunningTask]:
+        """Yields the attempt of an admitted job, which its revocation cancels."""
         details = self._client._native.task_details(self._recipe, it.task, it.token)
         if details is None:
             raise GiveBack
@@ -175,10 +224,7 @@ class _Runner(Worker):
         try:
             if it.reason is not None:
                 running._cancel(it.reason)
-            if not isinstance(task, AsyncTask):
-                return attempt.run(task, running, it.payload, self._run_coroutine)
-            result: bytes = self._run_coroutine(attempt.run_async(task, running, it.payload))
-            return result
+            yield running
         finally:
             del self._running[it]
 

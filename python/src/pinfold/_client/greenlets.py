@@ -15,6 +15,7 @@ import _thread
 import os
 import queue
 import selectors
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -36,6 +37,28 @@ _POLL_SECONDS = 0.005
 def are_threads() -> bool:
     """Returns ``True`` if threads have been monkey-patched to run as greenlets."""
     return _thread.start_new_thread.__module__ != "_thread"
+
+
+def interrupter(is_wanted: Callable[[], bool]) -> Callable[[], None]:
+    """Returns a function with which a signal handler raises ``KeyboardInterrupt`` in the caller.
+
+    Under gevent, a signal handler runs in whichever greenlet is current, such as that of a job. The
+    hub then throws the exception into the caller's greenlet. ``is_wanted`` is asked just before.
+    """
+    gevent = sys.modules.get("gevent")
+    caller = gevent and gevent.getcurrent()
+
+    def throw() -> None:
+        if caller is not None and is_wanted():
+            caller.throw(KeyboardInterrupt)
+
+    def interrupt() -> None:
+        if gevent is not None and gevent.getcurrent() is not caller:
+            gevent.get_hub().loop.run_callback_threadsafe(throw)
+        elif is_wanted():
+            raise KeyboardInterrupt
+
+    return interrupt
 
 
 class Call:
@@ -190,7 +213,7 @@ class GreenletDispatcher(Dispatcher):
                 if os.getpid() != self._process:
                     # This is a forked child, and the inbox belongs to the parent process.
                     return
-                self.router.route(self._native.drain(_BATCH))
+                self.router.route(self.take_items(_BATCH))
 
     def _queue_callback(self, callback: Callable[..., object], *arguments: Any) -> None:
         self._callbacks.put((callback, *arguments))

@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from ..._client.greenlets import interrupter
 from ..._client.limit import seconds
 from ..._native import StopRequests
 from ..._vocabulary import ClosedError, InvalidHandleError
@@ -44,16 +45,20 @@ def run_blocking(recipe: Any, grace: float | None, ignores_copies: bool = False)
     is_in_step = False
     callers_error = sys.exc_info()[1]
 
+    def may_interrupt() -> bool:
+        # A second exception would break the clean-up after the first. A flag cannot track that,
+        # because a finalizer may have swallowed the first.
+        error = sys.exc_info()[1]
+        is_unwinding = isinstance(error, KeyboardInterrupt) and error is not callers_error
+        return is_in_step and not is_unwinding
+
+    # Every blocking call of the client can be interrupted.
+    interrupt_step = interrupter(may_interrupt)
+
     def interrupt(count: int = 1) -> None:
         nonlocal requests
         requests += count
-        # A second exception would break the clean-up after the first. A flag cannot track that,
-        # because a finalizer or another greenlet may have swallowed the first.
-        error = sys.exc_info()[1]
-        is_unwinding = isinstance(error, KeyboardInterrupt) and error is not callers_error
-        if is_in_step and not is_unwinding:
-            # Every blocking call of the client can be interrupted by this exception.
-            raise KeyboardInterrupt
+        interrupt_step()
 
     def completes(step: Callable[[], None]) -> bool:
         """Runs ``step``, and returns ``False`` if a signal interrupts it."""

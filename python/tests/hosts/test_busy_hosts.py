@@ -1,0 +1,68 @@
+"""Tests workers in the application's process whose handlers keep the thread or loop busy."""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import sys
+import threading
+import time
+from contextlib import closing
+
+import pytest
+
+import pinfold
+
+GEVENT_PROGRAM = """
+from gevent import monkey; monkey.patch_all()
+import os, signal, sys, time, pinfold
+
+def handler(*_):
+    time.sleep(0.2)
+    # Python runs the signal's handler in this greenlet.
+    os.kill(os.getpid(), signal.SIGTERM)
+    sum(range(100_000))
+    time.sleep(0.2)
+
+if sys.argv[1] == "app":
+    app = pinfold.App("/app", sys.argv[2])
+    app.task(name="job")(handler)
+    app.work()
+else:
+    with pinfold.Client(sys.argv[2]) as client:
+        worker = pinfold.Worker(client, "/app")
+        worker.task(name="job")(handler)
+        worker.run()
+"""
+
+
+@pytest.mark.parametrize("kind", ["app", "worker"])
+def test_signal_in_the_greenlet_of_a_job_stops_the_worker(hosts: str, kind: str) -> None:
+    with pinfold.Client(hosts) as client, pinfold.Master(client, "/app"):
+        queue = pinfold.TaskQueue(client, "/app")
+        task = queue.submit(b"{}", name="job", max_attempts=1)
+        subprocess.run([sys.executable, "-c", GEVENT_PROGRAM, kind, hosts], check=True, timeout=60)
+        assert queue.status(task).place == "done"
+
+
+def test_job_starts_beside_steps_that_outlast_all_its_deadlines(hosts: str) -> None:
+    is_exporting, has_run = threading.Event(), threading.Event()
+    with closing(pinfold.App("/app", hosts)) as app:
+
+        @app.task
+        async def export() -> None:
+            is_exporting.set()
+            while not has_run.is_set():
+                time.sleep(0.7)  # noqa: ASYNC251 - the step must block the event loop
+                await asyncio.sleep(0)
+
+        # With this limit, the job may wait for the loop for at most 0.5 s.
+        @app.task(time_limit=1, max_attempts=100, initial_backoff=0)
+        async def quick() -> None:
+            has_run.set()
+
+        with app.worker():
+            export.submit()
+            assert is_exporting.wait(60)
+            quick.submit()
+            assert has_run.wait(60)
