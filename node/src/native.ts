@@ -265,7 +265,12 @@ interface NativeModule {
   /** Returns the time on the clock of the deadlines that `pinfold work` sets. */
   monotonicMs(): number;
   /** Counts the signals that are not copies. The caller must already listen for them. */
-  NativeStopRequests: new () => { onSignal(): number; remainingWindowMs(): number };
+  NativeStopRequests: new () => {
+    observeHost(): void;
+    onSignal(): number;
+    count(): number;
+    remainingWindowMs(): number;
+  };
   /** Redirects a closed standard output or error to `/dev/null`. */
   discardOutput(descriptor: number): void;
   /** Discards standard output or error in the background once it is closed. */

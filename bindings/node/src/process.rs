@@ -11,17 +11,28 @@ pub struct NativeStopRequests {
 
 #[napi]
 impl NativeStopRequests {
-    /// Starts to count. The caller must already listen for both signals.
+    /// Starts to count.
     #[napi(constructor)]
     pub fn start() -> Self {
-        StopRequests::observe_host();
         NativeStopRequests { inner: StopRequests::start() }
+    }
+
+    /// Makes each signal count when it arrives. The caller must already listen for both signals.
+    #[napi]
+    pub fn observe_host(&self) {
+        StopRequests::observe_host();
     }
 
     /// Handles a signal, and returns the number of new requests.
     #[napi]
     pub fn on_signal(&mut self) -> u32 {
         self.inner.on_signal().try_into().unwrap_or(u32::MAX)
+    }
+
+    /// Returns the number of requests, including those that Node has not reported yet.
+    #[napi]
+    pub fn count(&self) -> u32 {
+        self.inner.count().try_into().unwrap_or(u32::MAX)
     }
 
     /// Returns how long a copy can still arrive.

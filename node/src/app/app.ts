@@ -1,7 +1,7 @@
 import * as argument from "../argument";
 import { optionFields } from "../client";
 import { PinfoldError } from "../error";
-import { onStopRequest, runUntilSignal } from "../host/signals";
+import { observeStopRequests, onStopRequest, runUntilSignal } from "../host/signals";
 import { SIGNAL } from "../inbox";
 import type { NativeTemplates, NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
@@ -451,10 +451,12 @@ export class App {
    * Unlike `pinfold work`, this cannot kill a handler that hangs, and does not survive a crash.
    */
   async work(options?: WorkOptions): Promise<void> {
-    const worker = await this.#startWorker(options, true).catch((error: unknown) => {
+    const isStopping = observeStopRequests();
+    const worker = await this.#startWorker(options, isStopping).catch((error: unknown) => {
       if (!(error instanceof StoppedError)) throw error;
     });
     if (!worker) return;
+    if (isStopping()) return worker.stop();
     await runUntilSignal(
       worker.ended,
       (isRepeated) => worker.stop(isRepeated ? { graceMs: 0 } : {}),
@@ -467,12 +469,12 @@ export class App {
    * registered. The worker runs the tasks that have been defined so far.
    */
   worker(options?: WorkOptions): Promise<AppWorker> {
-    return this.#startWorker(options, false);
+    return this.#startWorker(options);
   }
 
   async #startWorker(
     options: WorkOptions | undefined,
-    handlesSignals: boolean,
+    isStopping?: () => boolean,
   ): Promise<AppWorker> {
     refuseWhileLoading("app.work() or app.worker()");
     const given = argument.options("options", options, { concurrency: 1, id: 1, graceMs: 1 });
@@ -482,12 +484,8 @@ export class App {
     const manifest = this.manifest();
     const started = new Promise<AppWorker>((resolve, reject) => {
       const running = this.connection.useSeparate(async (client) => {
-        const { worker, ended } = await startWorker(
-          client,
-          manifest,
-          { id: given.id, capacity },
-          handlesSignals,
-        );
+        const settings = { id: given.id, capacity };
+        const { worker, ended } = await startWorker(client, manifest, settings, isStopping);
         const stop: AppWorker["stop"] = async (stopOptions) => {
           const { graceMs } = argument.options("options", stopOptions, { graceMs: 1 });
           await worker.stop({ timeoutMs: graceMs ?? given.graceMs });

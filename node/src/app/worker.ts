@@ -3,7 +3,7 @@
 import type { Client } from "../client";
 import { onStopRequest, runUntilSignal } from "../host/signals";
 import { type AttemptFunction, Worker } from "../recipes/tasks/worker";
-import { runAttempt } from "./attempt";
+import { GIVE_BACK, runAttempt } from "./attempt";
 import { type Details, withDetails } from "./current";
 import type { Definition } from "./definition";
 import { type Hooks, stopper } from "./hooks";
@@ -26,17 +26,21 @@ export interface Manifest {
 type Options = { readonly id: string | undefined; readonly capacity: number };
 type Started = { readonly worker: Worker; readonly ended: Promise<void> };
 
-/** Starts a worker inside the App's lifespans. `ended` settles after their clean-up. */
+/**
+ * Starts a worker inside the App's lifespans. `ended` settles after their clean-up.
+ *
+ * A worker that handles signals passes `isStopping`, which tells whether one has arrived.
+ */
 export async function startWorker(
   client: Client,
   manifest: Manifest,
   options: Options,
-  handlesSignals: boolean,
+  isStopping?: () => boolean,
 ): Promise<Started> {
   const { hooks } = manifest;
-  const leave = await (handlesSignals ? enterUntilSignal(hooks) : hooks.enterLifespans());
+  const leave = await (isStopping ? enterUntilSignal(hooks, isStopping) : hooks.enterLifespans());
   try {
-    const worker = await register(client, manifest, options);
+    const worker = await register(client, manifest, options, isStopping);
     const relays = manifest.outboxes.map((outbox) => startRelay(client, manifest, outbox));
     // A lifespan may close the database, so the relays stop first.
     const stopRelays = (): Promise<unknown> => Promise.all(relays.map((stop) => stop()));
@@ -48,10 +52,21 @@ export async function startWorker(
 }
 
 /** Enters the lifespans. After SIGTERM or SIGINT, cleans up and rejects with `StoppedError`. */
-async function enterUntilSignal(hooks: Hooks): Promise<() => Promise<void>> {
+async function enterUntilSignal(
+  hooks: Hooks,
+  isStopping: () => boolean,
+): Promise<() => Promise<void>> {
   const [stopped, stop] = stopper();
   // The signal handlers must be installed before the first lifespan runs.
-  const entering = Promise.resolve().then(() => hooks.enterLifespans(stopped));
+  const entering = Promise.resolve().then(async () => {
+    const leave = await hooks.enterLifespans(stopped);
+    if (!isStopping()) return leave;
+
+    // The signal arrived while a lifespan blocked the event loop.
+    stop();
+    await leave();
+    return stopped;
+  });
   await runUntilSignal(
     entering.then(() => {}),
     async () => stop(),
@@ -65,8 +80,11 @@ function register(
   client: Client,
   { root, retention, abilities, definitions, schedules, hooks }: Manifest,
   options: Options,
+  isStopping = (): boolean => false,
 ): Promise<Worker> {
-  const functions = new Map(definitions.map((one) => [one.name, asFunction(one, hooks)]));
+  const functions = new Map(
+    definitions.map((one) => [one.name, asFunction(one, hooks, isStopping)]),
+  );
   return Worker.serve(client, root, { ...options, abilities }, () => functions, [
     schedules(),
     retention.keep_results_ms,
@@ -76,8 +94,15 @@ function register(
   ]);
 }
 
-function asFunction(definition: Definition, hooks: Hooks): AttemptFunction {
+function asFunction(
+  definition: Definition,
+  hooks: Hooks,
+  isStopping: () => boolean,
+): AttemptFunction {
   return (source, finish) => {
+    // Several handlers can block the event loop in turn before it reports a signal.
+    if (isStopping()) return finish(GIVE_BACK);
+
     const { task: id, item: name, attempt, token, payload } = source.event;
     const context = withDetails({ id, name, attempt, token, source }, parseDetails(source.details));
     const publish = (progress: Buffer): void => void source.progress(progress);

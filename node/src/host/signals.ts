@@ -48,11 +48,22 @@ export function onStopRequest(listener: () => void): ReturnType<Listen> {
     for (let count = requests.onSignal(); count > 0; count--) listener();
   });
   const requests = new native.NativeStopRequests();
+  requests.observeHost();
   return async () => {
     const remainingMs = requests.remainingWindowMs();
     if (remainingMs > 0) await new Promise((resolve) => setTimeout(resolve, remainingMs));
     remove();
   };
+}
+
+/**
+ * @internal Returns a function that tells whether a request for `onStopRequest` has arrived since
+ * this call. A listener is only called when the event loop polls, and not if it is removed first.
+ */
+export function observeStopRequests(): () => boolean {
+  if (!isMainThread) return () => false;
+  const requests = new native.NativeStopRequests();
+  return () => requests.count() > 0;
 }
 
 /**

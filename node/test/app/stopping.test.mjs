@@ -120,3 +120,24 @@ for (const isChild of [false, true]) {
     );
   });
 }
+
+const blocking = project({
+  "tasks.mjs": `import { App } from "pinfold";
+    const app = new App("/blocking-startup", { hosts: "${hosts}" });
+    app.task("one", () => 1);
+    app.lifespan(() => {
+      // The event loop cannot report this signal before the lifespan has returned.
+      process.kill(process.pid, "SIGTERM");
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+      return () => console.log("closed");
+    });
+    await app.work();`,
+});
+
+test("app.work() stops for a signal that arrives while a lifespan blocks", async (t) => {
+  const stdio = ["ignore", "pipe", "inherit"];
+  const child = spawn(process.execPath, ["tasks.mjs"], { cwd: blocking, stdio, env: {} });
+  t.after(() => child.kill("SIGKILL"));
+  const [output, exit] = await Promise.all([child.stdout.toArray(), once(child, "exit")]);
+  assert.deepEqual([output.join(""), exit], ["closed\n", [0, null]]);
+});
