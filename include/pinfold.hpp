@@ -45,6 +45,7 @@
 #include <pinfold.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -62,6 +63,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <tuple>
 #include <type_traits>
 #include <utility>
@@ -1839,6 +1841,36 @@ void finish(std::int64_t limit, Call call, CallAsync call_async, Args... args) n
     else call(args..., limit, nullptr);
 }
 
+/// The state that the handler of `work` shares with the worker's handle.
+class HandlerGate {
+public:
+    /// Records that the calling thread runs the handler. Returns false if the worker is stopping.
+    bool enter() noexcept {
+        thread_ = std::this_thread::get_id();
+        return !is_closed_;
+    }
+    void leave() noexcept { thread_ = std::thread::id(); }
+
+    /// Admits no further call, and gives a handler on another thread the grace period.
+    void close(pinfold_client_t* client, std::uint64_t worker) noexcept {
+        is_closed_ = true;
+        const std::thread::id thread = thread_;
+        if (thread == std::thread::id() || thread == std::this_thread::get_id()) return;
+        // Without a timeout, the library would stop waiting for the handler after 10 seconds.
+        const std::int64_t limit = std::numeric_limits<std::int64_t>::max();
+        pinfold_worker_stop_grace(client, worker, grace_ms, limit, nullptr);
+    }
+
+private:
+    static constexpr std::int64_t grace_ms = 8000;
+
+    std::atomic<std::thread::id> thread_{std::thread::id()};
+    std::atomic<bool> is_closed_{false};
+};
+
+template <class Mode>
+class BasicClient;
+
 /// A move-only owner of a recipe or watch handle. The destructor ends the recipe or watch if it is
 /// still active. If the handle has a callback, the destructor waits until that has been destroyed.
 template <template <class> class Calls, class Fields, class Mode>
@@ -1851,7 +1883,7 @@ public:
           has_callback_(source.has_callback) {}
     Owned(Owned&& other) noexcept
         : Calls<Mode>(std::move(other)), Fields(std::move(other)),
-          has_callback_(other.has_callback_) {
+          has_callback_(other.has_callback_), gate_(std::move(other.gate_)) {
         other.client_ = nullptr;
     }
     Owned& operator=(Owned&& other) noexcept {
@@ -1860,6 +1892,7 @@ public:
         Calls<Mode>::operator=(std::move(other));
         Fields::operator=(std::move(other));
         has_callback_ = other.has_callback_;
+        gate_ = std::move(other.gate_);
         other.client_ = nullptr;
         return *this;
     }
@@ -1872,11 +1905,17 @@ public:
     std::uint64_t recipe() const noexcept { return this->target_; }
 
 private:
+    friend class BasicClient<Mode>;
+
     void end() noexcept {
-        if (this->client_ != nullptr) Calls<Mode>::end(this->client_, this->target_, has_callback_);
+        if (this->client_ == nullptr) return;
+        if (gate_ != nullptr) gate_->close(this->client_, this->target_);
+        Calls<Mode>::end(this->client_, this->target_, has_callback_);
     }
 
     bool has_callback_ = false;
+    /// Null unless `work` has returned the handle.
+    std::shared_ptr<HandlerGate> gate_;
 };
 
 inline void read(Source, Nothing&) {}
@@ -4118,13 +4157,20 @@ struct StateCallbacks {
 template <class Function>
 class Handler {
 public:
-    Handler(pinfold_client_t* client, Function function)
-        : client_(client), function_(std::move(function)) {}
+    Handler(pinfold_client_t* client, Function function, std::shared_ptr<HandlerGate> gate)
+        : client_(client), function_(std::move(function)), gate_(std::move(gate)) {}
 
     void operator()(const RecipeEvent& event) {
         if (event.kind != RecipeEventKind::assigned) return;
         const Task task{event.task,    event.payload, event.item,
                         event.attempt, event.token,   event.recipe};
+        if (gate_->enter()) run(task);
+        else release(task);
+        gate_->leave();
+    }
+
+private:
+    void run(const Task& task) {
 #ifdef __cpp_exceptions
         try {
             complete(task);
@@ -4137,8 +4183,6 @@ public:
         complete(task);
 #endif
     }
-
-private:
     void complete(const Task& task) {
         std::string result;
         if constexpr (std::is_void_v<std::invoke_result_t<Function&, const Task&>>) function_(task);
@@ -4150,9 +4194,14 @@ private:
         pinfold_worker_fail_async(client_, task.worker, task.id.c_str(), reason, task.token, 1,
                                   nullptr, nullptr, nullptr);
     }
+    void release(const Task& task) {
+        pinfold_worker_release_async(client_, task.worker, task.id.c_str(), task.token, nullptr,
+                                     nullptr, nullptr);
+    }
 
     pinfold_client_t* client_;
     Function function_;
+    std::shared_ptr<HandlerGate> gate_;
 };
 
 /// Converts the client options that the API table does not describe, except `on_state`.
@@ -4249,11 +4298,19 @@ public:
     /// Starts a worker that calls `function` for one task at a time, as a callback of this client.
     /// If the function returns a std::string, that becomes the task's result. If it throws, the
     /// attempt fails.
+    ///
+    /// Destroying the handle gives a running task 8 seconds to finish. After that, the task returns
+    /// to the queue while the destructor still waits for `function`. To allow more time, first call
+    /// `stop(grace)` or `drain()`.
     template <class Function>
     Answer<BasicWorker<Mode>> work(const Text& root, Function function, const Text& id = {},
                                    const Texts& abilities = {}) const {
-        Handler<Function> handler(this->client_, std::move(function));
-        return this->worker(root, id, std::move(handler), 1, abilities);
+        auto gate = std::make_shared<HandlerGate>();
+        Handler<Function> handler(this->client_, std::move(function), gate);
+        auto started = this->worker(root, id, std::move(handler), 1, abilities);
+        if constexpr (std::is_same_v<Mode, Throwing>) started.gate_ = std::move(gate);
+        else if (started) started->gate_ = std::move(gate);
+        return started;
     }
 
     /// Calls `function(const std::optional<Data>&)` with the znode at `path`, and again after every

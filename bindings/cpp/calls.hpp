@@ -192,6 +192,36 @@ void finish(std::int64_t limit, Call call, CallAsync call_async, Args... args) n
     else call(args..., limit, nullptr);
 }
 
+/// The state that the handler of `work` shares with the worker's handle.
+class HandlerGate {
+public:
+    /// Records that the calling thread runs the handler. Returns false if the worker is stopping.
+    bool enter() noexcept {
+        thread_ = std::this_thread::get_id();
+        return !is_closed_;
+    }
+    void leave() noexcept { thread_ = std::thread::id(); }
+
+    /// Admits no further call, and gives a handler on another thread the grace period.
+    void close(pinfold_client_t* client, std::uint64_t worker) noexcept {
+        is_closed_ = true;
+        const std::thread::id thread = thread_;
+        if (thread == std::thread::id() || thread == std::this_thread::get_id()) return;
+        // Without a timeout, the library would stop waiting for the handler after 10 seconds.
+        const std::int64_t limit = std::numeric_limits<std::int64_t>::max();
+        pinfold_worker_stop_grace(client, worker, grace_ms, limit, nullptr);
+    }
+
+private:
+    static constexpr std::int64_t grace_ms = 8000;
+
+    std::atomic<std::thread::id> thread_{std::thread::id()};
+    std::atomic<bool> is_closed_{false};
+};
+
+template <class Mode>
+class BasicClient;
+
 /// A move-only owner of a recipe or watch handle. The destructor ends the recipe or watch if it is
 /// still active. If the handle has a callback, the destructor waits until that has been destroyed.
 template <template <class> class Calls, class Fields, class Mode>
@@ -204,7 +234,7 @@ public:
           has_callback_(source.has_callback) {}
     Owned(Owned&& other) noexcept
         : Calls<Mode>(std::move(other)), Fields(std::move(other)),
-          has_callback_(other.has_callback_) {
+          has_callback_(other.has_callback_), gate_(std::move(other.gate_)) {
         other.client_ = nullptr;
     }
     Owned& operator=(Owned&& other) noexcept {
@@ -213,6 +243,7 @@ public:
         Calls<Mode>::operator=(std::move(other));
         Fields::operator=(std::move(other));
         has_callback_ = other.has_callback_;
+        gate_ = std::move(other.gate_);
         other.client_ = nullptr;
         return *this;
     }
@@ -225,11 +256,17 @@ public:
     std::uint64_t recipe() const noexcept { return this->target_; }
 
 private:
+    friend class BasicClient<Mode>;
+
     void end() noexcept {
-        if (this->client_ != nullptr) Calls<Mode>::end(this->client_, this->target_, has_callback_);
+        if (this->client_ == nullptr) return;
+        if (gate_ != nullptr) gate_->close(this->client_, this->target_);
+        Calls<Mode>::end(this->client_, this->target_, has_callback_);
     }
 
     bool has_callback_ = false;
+    /// Null unless `work` has returned the handle.
+    std::shared_ptr<HandlerGate> gate_;
 };
 
 inline void read(Source, Nothing&) {}

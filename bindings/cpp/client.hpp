@@ -65,13 +65,20 @@ struct StateCallbacks {
 template <class Function>
 class Handler {
 public:
-    Handler(pinfold_client_t* client, Function function)
-        : client_(client), function_(std::move(function)) {}
+    Handler(pinfold_client_t* client, Function function, std::shared_ptr<HandlerGate> gate)
+        : client_(client), function_(std::move(function)), gate_(std::move(gate)) {}
 
     void operator()(const RecipeEvent& event) {
         if (event.kind != RecipeEventKind::assigned) return;
         const Task task{event.task,    event.payload, event.item,
                         event.attempt, event.token,   event.recipe};
+        if (gate_->enter()) run(task);
+        else release(task);
+        gate_->leave();
+    }
+
+private:
+    void run(const Task& task) {
 #ifdef __cpp_exceptions
         try {
             complete(task);
@@ -84,8 +91,6 @@ public:
         complete(task);
 #endif
     }
-
-private:
     void complete(const Task& task) {
         std::string result;
         if constexpr (std::is_void_v<std::invoke_result_t<Function&, const Task&>>) function_(task);
@@ -97,9 +102,14 @@ private:
         pinfold_worker_fail_async(client_, task.worker, task.id.c_str(), reason, task.token, 1,
                                   nullptr, nullptr, nullptr);
     }
+    void release(const Task& task) {
+        pinfold_worker_release_async(client_, task.worker, task.id.c_str(), task.token, nullptr,
+                                     nullptr, nullptr);
+    }
 
     pinfold_client_t* client_;
     Function function_;
+    std::shared_ptr<HandlerGate> gate_;
 };
 
 /// Converts the client options that the API table does not describe, except `on_state`.
@@ -196,11 +206,19 @@ public:
     /// Starts a worker that calls `function` for one task at a time, as a callback of this client.
     /// If the function returns a std::string, that becomes the task's result. If it throws, the
     /// attempt fails.
+    ///
+    /// Destroying the handle gives a running task 8 seconds to finish. After that, the task returns
+    /// to the queue while the destructor still waits for `function`. To allow more time, first call
+    /// `stop(grace)` or `drain()`.
     template <class Function>
     Answer<BasicWorker<Mode>> work(const Text& root, Function function, const Text& id = {},
                                    const Texts& abilities = {}) const {
-        Handler<Function> handler(this->client_, std::move(function));
-        return this->worker(root, id, std::move(handler), 1, abilities);
+        auto gate = std::make_shared<HandlerGate>();
+        Handler<Function> handler(this->client_, std::move(function), gate);
+        auto started = this->worker(root, id, std::move(handler), 1, abilities);
+        if constexpr (std::is_same_v<Mode, Throwing>) started.gate_ = std::move(gate);
+        else if (started) started->gate_ = std::move(gate);
+        return started;
     }
 
     /// Calls `function(const std::optional<Data>&)` with the znode at `path`, and again after every

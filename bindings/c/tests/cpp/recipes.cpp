@@ -106,6 +106,30 @@ static void test_worker_waits_for_its_handler(pinfold::Client& client) {
     EXPECT(has_returned);
 }
 
+static void test_destroyed_worker_finishes_its_task_and_starts_no_other(pinfold::Client& client) {
+    const pinfold::Master master = client.master("/leaving", "m");
+    const auto queue = client.task_queue("/leaving");
+    const std::string first = queue.submit("first");
+    const std::string second = queue.submit("second");
+
+    std::promise<void> started;
+    {
+        pinfold::Worker moved = client.work("/leaving", [&](const pinfold::Task& task) {
+            started.set_value();
+            // No event marks the start of the destructor.
+            std::this_thread::sleep_for(500ms);
+            return task.payload + " by the old worker";
+        });
+        const pinfold::Worker worker = std::move(moved);
+        wait_for_value(started.get_future());
+    }
+
+    const pinfold::Worker successor = client.work(
+        "/leaving", [](const pinfold::Task& task) { return task.payload + " by the new worker"; });
+    EXPECT(queue.result(first).result == "first by the old worker");
+    EXPECT(queue.result(second).result == "second by the new worker");
+}
+
 static void test_schedules(pinfold::Client& client) {
     const auto schedules = client.schedules("/timed");
     schedules.add("hourly", "", {}, {}, 1h);
@@ -166,6 +190,7 @@ int main() {
     test_task_handlers(client, other);
     test_unsettled_claims(client);
     test_worker_waits_for_its_handler(client);
+    test_destroyed_worker_finishes_its_task_and_starts_no_other(client);
     test_schedules(client);
     test_run(client, other);
     test_state_watches(client);
