@@ -1,6 +1,9 @@
 //! `cargo x test jobs`: runs the job cases in Python and Node against Pinfold.
 //!
-//! Arguments select the cases whose name contains them.
+//! Arguments select the cases whose name contains them. With `--handover`, the program instead
+//! runs the table of the hand-over, and passes the other arguments to pytest.
+
+mod handover;
 
 use anyhow::Result;
 use pinfold_cases::case::Subject;
@@ -11,12 +14,16 @@ use xtask::build::{node, python, workspace};
 use xtask::step;
 
 fn main() -> ExitCode {
-    step::finish(run())
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    step::finish(match arguments.split_first() {
+        Some((first, rest)) if first == "--handover" => handover::run(rest),
+        _ => run(&arguments),
+    })
 }
 
-fn run() -> Result<()> {
+fn run(filters: &[String]) -> Result<()> {
     let mut cases = Subject::Jobs.load_cases()?;
-    cases.retain(|case| std::env::args().skip(1).all(|text| case.name.contains(&text)));
+    cases.retain(|case| filters.iter().all(|text| case.name.contains(text)));
     let mut drivers = Vec::new();
     for (language, tools) in [("python", python::TOOLS), ("node", node::TOOLS)] {
         if !step::skip_without(tools, format!("the {language} job cases")) {

@@ -41,6 +41,7 @@ const TEST_REQUIREMENTS: &[&str] = &[
     "pytest-xdist==3.8.0",
     // Alpine and many containers have no time zone database.
     "tzdata==2025.2",
+    "uvloop==0.22.1",
 ];
 
 /// Build the Python package in python/, create the environment target/venv with the package and
@@ -159,8 +160,13 @@ fn test(python: &Path, arguments: &[String]) -> Result<()> {
         // A few tests start sooner in one process, where `-s` and `--pdb` also work.
         command.arg("--numprocesses=0").args(arguments);
     }
+    run_and_count(&mut command)
+}
+
+/// Runs a [`pytest`] command and adds its tests to the report for `cargo x test`.
+pub fn run_and_count(pytest: &mut Command) -> Result<()> {
     let mut summary = String::new();
-    let result = step::run_inspecting(&mut command, |line| {
+    let result = step::run_inspecting(pytest, |line| {
         if line.contains(" passed") || line.contains(" failed") {
             line.clone_into(&mut summary);
         }

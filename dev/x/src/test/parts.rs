@@ -29,7 +29,7 @@ pub(super) struct Part {
 /// The level that `cargo x test` runs.
 pub(super) const BASIC: &[Stage] = &[
     Stage { lanes: &[&[CLIPPY]], shared: &[] },
-    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE, &[JOBS]], shared: &[] },
+    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE, &[JOBS, HANDOVER]], shared: &[] },
 ];
 
 /// The level that `cargo x test --extended` runs.
@@ -55,6 +55,9 @@ const NODE: Part =
     Part::new("node", "Test the Node package").runs("build node --test").arguments_after("--only");
 const JOBS: Part =
     Part::new("jobs", "Run the shared job cases in Python and Node").runs("part jobs");
+const HANDOVER: Part = Part::new("handover", "Test jobs that wait for a busy event loop")
+    .runs("part jobs --handover")
+    .options("-m quick", "");
 const RUST: Part = Part::new("rust", "Run the unit and integration tests of the product")
     .runs("part rust")
     .arguments_after("--");
