@@ -4,12 +4,16 @@
 //! startup. After each outage the harness writes `check TEXT` to the program's standard input. The
 //! program exercises every recipe with that text and prints `ok` or an error. The harness also
 //! compares each program's memory, threads and file descriptors over time to detect leaks.
+//!
+//! Beside those programs, the `holders` work during the outages, and are paused in turn.
 
+mod holders;
 mod tutorials;
 
 use crate::cluster::{Cluster, Config};
 use crate::harness::ScenarioArgs;
 use anyhow::{Context, Result, ensure};
+use holders::Holders;
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -36,8 +40,9 @@ const WARM_UP_ROUNDS: u32 = 12;
 ///
 /// The server is paused, or killed and restarted with or without its data. Some outages are shorter
 /// than the session timeout and some are longer. After each outage, all recipes that the programs
-/// created at startup must work again. The tutorials' leaders and watchers then go through kills,
-/// partitions and outages in one election.
+/// created at startup must work again. Meanwhile, holders in Python, Node and C store guarded
+/// checkpoints, and one of them is paused beyond its session after every second outage. On a
+/// second server, the tutorials' leaders and watchers go through kills, partitions and outages.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Number of outages
@@ -93,6 +98,10 @@ impl fmt::Display for Usage {
 struct Report {
     rounds: u32,
     longest_recovery_ms: u128,
+    /// The number of times that a holder was paused beyond its session.
+    pauses: usize,
+    /// The number of the holders' guarded writes that were judged.
+    guarded_writes: u64,
     /// The usage of each language's program after the warm-up and at the end.
     processes: BTreeMap<&'static str, (Usage, Usage)>,
 }
@@ -100,6 +109,7 @@ struct Report {
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{} outages; longest recovery: {} ms", self.rounds, self.longest_recovery_ms)?;
+        write!(out, "\n{} pauses of holders; {} guarded writes", self.pauses, self.guarded_writes)?;
         for (language, (baseline, last)) in &self.processes {
             write!(out, "\n{language:8} {last} (after warm-up: {baseline})")?;
         }
@@ -107,16 +117,32 @@ impl fmt::Display for Report {
     }
 }
 
-/// Runs the scenario. Fails if a recipe does not recover or a program leaks resources.
+/// Runs the scenario. Fails if a recipe does not recover, a holder's write breaks a rule, or a
+/// program leaks resources.
 pub fn run(args: &Args) -> Result<()> {
     let programs = LANGUAGES.iter().map(|language| languages::outages(language));
     let programs: Vec<Program> = programs.collect::<Result<_>>()?;
+    let holder_programs = holders::LANGUAGES.into_iter().map(languages::holder);
+    let holder_programs: Vec<Program> = holder_programs.collect::<Result<_>>()?;
     let server = args.scenario.server.program()?;
     xtask::scenario::run(args.scenario.folder.as_deref(), async |dir| {
+        let election = tutorials::start(&server, &dir.join("tutorials")).await?;
         let mut cluster = Cluster::on_loopback(&server, dir, CONFIG).await?;
         let processes = programs.iter().map(|program| Process::spawn(program, cluster.address(1)));
         let mut processes: Vec<Process> = processes.collect::<Result<_>>()?;
-        let mut report = run_rounds(&mut cluster, &mut processes, args.rounds).await?;
+        let mut holders = Holders::start(&holder_programs, cluster.address(1), dir)?;
+
+        // Both parts mostly wait, and each has its own server.
+        let outcome = tokio::try_join!(
+            run_rounds(&mut cluster, &mut processes, &mut holders, args.rounds),
+            async { tutorials::run(election).await.context("the tutorials' election") },
+        );
+        let violations = holders.violations();
+        for violation in &violations {
+            eprintln!("violation: {violation}");
+        }
+        let (mut report, ()) = outcome?;
+
         let mut leaks = Vec::new();
         for process in &mut processes {
             let (language, usage) = (process.language, process.usage()?);
@@ -127,17 +153,19 @@ pub fn run(args: &Args) -> Result<()> {
         }
         args.scenario.print(&report)?;
         ensure!(leaks.is_empty(), "these programs leak resources: {}", leaks.join(", "));
-        tutorials::run(&server, &dir.join("tutorials")).await.context("the tutorials' election")
+        ensure!(violations.is_empty(), "the holders' writes have the violations listed above");
+        Ok(())
     })
 }
 
 async fn run_rounds(
     cluster: &mut Cluster,
     processes: &mut [Process],
+    holders: &mut Holders,
     rounds: u32,
 ) -> Result<Report> {
     let mut report = Report { rounds, ..Report::default() };
-    check_all(processes, "begin").await?;
+    tokio::try_join!(check_all(processes, "begin"), holders.expect_progress())?;
     for (round, (outage, duration)) in (0..rounds).zip(OUTAGES.into_iter().cycle()) {
         if outage == Outage::Pause {
             cluster.pause(1, duration).await?;
@@ -145,14 +173,29 @@ async fn run_rounds(
             cluster.kill(1)?;
             if outage == Outage::Wipe {
                 cluster.wipe(1)?;
+                holders.forget_znodes();
             }
             sleep(duration).await;
             cluster.start(1)?;
         }
-        let started = Instant::now();
-        let checked = check_all(processes, &format!("round-{round}")).await;
-        checked.with_context(|| format!("after round {round} ({outage:?} for {duration:?})"))?;
-        report.longest_recovery_ms = report.longest_recovery_ms.max(started.elapsed().as_millis());
+
+        let recovery = async {
+            let started = Instant::now();
+            check_all(processes, &format!("round-{round}")).await.map(|()| started.elapsed())
+        };
+        let (recovery, ()) = tokio::try_join!(recovery, holders.expect_progress())
+            .with_context(|| format!("after round {round} ({outage:?} for {duration:?})"))?;
+        report.longest_recovery_ms = report.longest_recovery_ms.max(recovery.as_millis());
+
+        if round % 2 == 0 {
+            // The second term moves each language to another place in the next cycle of outages.
+            let turn = report.pauses + round as usize / OUTAGES.len();
+            let language = holders::LANGUAGES[turn % holders::LANGUAGES.len()];
+            let paused = holders.pause(language).await;
+            paused.with_context(|| format!("while pausing {language} after round {round}"))?;
+            report.pauses += 1;
+        }
+
         if round == WARM_UP_ROUNDS.min(rounds / 2) {
             for process in &mut *processes {
                 process.baseline = Some(process.usage()?);
@@ -162,6 +205,8 @@ async fn run_rounds(
             eprintln!("{} of {rounds} outages", round + 1);
         }
     }
+    holders.kill();
+    report.guarded_writes = holders.judged_writes();
     Ok(report)
 }
 

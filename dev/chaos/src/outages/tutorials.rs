@@ -36,12 +36,16 @@ enum Fault {
 const FAULTS: [Fault; 5] =
     [Fault::Kill, Fault::Partition, Fault::Freeze, Fault::Outage, Fault::Terminate];
 
-/// Runs the scenario with the server binary `server`, and keeps all files in `dir`.
-pub(super) async fn run(server: &Path, dir: &Path) -> Result<()> {
+/// Builds and starts the programs and the server binary `server`, and keeps all files in `dir`.
+pub(super) async fn start(server: &Path, dir: &Path) -> Result<Election> {
     let settings = format!("tickTime=200\nmaxSessionTimeout={}\n", SESSION_TIMEOUT.as_millis());
     let config = Config { size: 1, settings: &settings, is_faulty: false };
     let cluster = Cluster::on_loopback(server, dir, config).await?;
-    let mut election = Election::start(cluster, dir)?;
+    Election::start(cluster, dir)
+}
+
+/// Runs the scenario.
+pub(super) async fn run(mut election: Election) -> Result<()> {
     let count = election.candidates.len();
     election.expect_watchers("color: ", "none").await?;
     for fault in FAULTS {
@@ -68,7 +72,7 @@ struct Step {
 }
 
 /// A candidate and a watcher in each language, which share a link to the server.
-struct Election {
+pub(super) struct Election {
     candidates: Vec<Program>,
     watchers: Vec<Program>,
     links: Vec<Relay>,

@@ -48,6 +48,13 @@ pub fn outages(language: &str) -> Result<Program> {
     tool(language, "pinfold-outages", "dev/chaos/programs/outages")
 }
 
+/// Builds the holder of `cargo x chaos outages` for Python, Node or C.
+pub fn holder(language: &str) -> Result<Program> {
+    let stem = workspace::root().join("dev/chaos/programs/holders");
+    let binary = || bail!("the outages scenario has no holder in Rust");
+    prepare(language, binary, |extension| Ok(stem.with_extension(extension)))
+}
+
 /// Builds the worker of `cargo x chaos fleet` for Python, Node or C.
 pub fn fleet(language: &str) -> Result<Program> {
     let stem = workspace::root().join("dev/chaos/programs/fleet");
