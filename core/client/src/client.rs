@@ -9,6 +9,7 @@ pub(crate) mod inherited_acl;
 pub(crate) mod outage;
 mod range;
 mod retry;
+pub(crate) mod sessions;
 mod size;
 pub(crate) mod watching;
 
@@ -167,7 +168,7 @@ impl Client {
     /// not hold a client, which would keep the session open.
     #[doc(hidden)]
     pub fn session_local<T: std::any::Any + Default + Send + Sync>(&self) -> Arc<T> {
-        self.shared().local()
+        self.shared().locals.get()
     }
 
     /// Submits a request without blocking, and delivers the result to the sink.

@@ -9,15 +9,14 @@ pub(crate) mod default_acl;
 mod identity;
 mod last_failure;
 mod lifecycle;
+mod locals;
 mod queue;
 mod sleep;
 mod task;
 
-use std::any::Any;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
-use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::watches::WatchKey;
@@ -27,6 +26,7 @@ pub(crate) use config::Config;
 use identity::Identity;
 use last_failure::LastFailure;
 use lifecycle::Lifecycle;
+pub(crate) use locals::Locals;
 pub(crate) use queue::{Call, Completion};
 use queue::{CallQueue, Wake};
 pub(crate) use task::Task;
@@ -44,8 +44,8 @@ pub(crate) struct Shared {
     pub(crate) holders: Arc<()>,
     /// The next watch ID. All sessions of a client share it, because watches can outlive a session.
     next_watch: Arc<AtomicU64>,
-    /// The values of [`Shared::local`], at most one of each type.
-    locals: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
+    /// The values that all handles of this session share.
+    pub(crate) locals: Locals,
 }
 
 impl Shared {
@@ -83,19 +83,13 @@ impl Shared {
             sink,
             lifecycle,
             next_watch,
-            locals: Mutex::default(),
+            locals: Locals::default(),
         }
     }
 
-    /// Returns the session's value of type `T`, which is created on first use.
-    pub(crate) fn local<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
-        let mut locals = lock(&self.locals);
-        let found = locals.iter().find(|local| local.is::<T>());
-        found.and_then(|local| Arc::clone(local).downcast().ok()).unwrap_or_else(|| {
-            let local = Arc::<T>::default();
-            locals.push(local.clone());
-            local
-        })
+    /// Returns `true` if the session has a hold, which binds new writes to it.
+    pub(crate) fn has_holders(&self) -> bool {
+        Arc::strong_count(&self.holders) > 1
     }
 
     /// Closes the session and reports it as expired. The client does not connect a new session
@@ -133,7 +127,7 @@ impl Shared {
     }
 
     fn push(&self, mut call: Call, in_turn: bool) -> Result<Wake, Error> {
-        if call.request.is_write() && Arc::strong_count(&self.holders) > 1 {
+        if call.request.is_write() && self.has_holders() {
             call.outlives_session = false;
         }
         let Config { options, hosts, .. } = &self.config;

@@ -9,7 +9,7 @@ use pinfold_system::internal::lock;
 use tokio::runtime::Handle;
 
 use crate::session::Session;
-use crate::shared::{Call, Completion, Shared, Task};
+use crate::shared::{Call, Completion, Locals, Shared, Task};
 use crate::stream::FinalWrite;
 use crate::{Error, Request};
 
@@ -17,6 +17,8 @@ use crate::{Error, Request};
 pub(crate) struct SessionChain {
     runtime: Handle,
     inner: Mutex<ChainState>,
+    /// The values that all sessions of the client share.
+    pub(crate) locals: Locals,
 }
 
 struct ChainState {
@@ -39,7 +41,7 @@ impl SessionChain {
             outlasts_outages: false,
             final_write: None,
         });
-        let chain = Arc::new(SessionChain { runtime, inner });
+        let chain = Arc::new(SessionChain { runtime, inner, locals: Locals::default() });
         chain.spawn(first);
         chain
     }

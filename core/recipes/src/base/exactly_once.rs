@@ -9,10 +9,15 @@
 //! shows how many writes the server has applied. As a result, no write is applied twice, and a
 //! write is only reported as applied if it really was.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::{ClaimLost, Protocol};
+use pinfold_client::internal::CallSession;
 use pinfold_client::{Client, Error, MultiOp, Outcome};
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::task::coop::unconstrained;
 
 use crate::base::bulk::window;
 use crate::base::owned_znode::OwnedZnode;
@@ -152,6 +157,37 @@ impl MarkerNode {
     }
 }
 
+/// The writer that the clones of a handle share. Their calls use it one at a time.
+#[derive(Clone, Debug)]
+pub(crate) struct SharedWriter(Arc<Mutex<ExactlyOnceWriter>>);
+
+impl SharedWriter {
+    /// Creates a writer. The marker znode is not created until the first write.
+    pub(crate) fn new(client: &Client, parent: &str, target_parents: Vec<String>) -> SharedWriter {
+        SharedWriter(Arc::new(Mutex::new(ExactlyOnceWriter {
+            client: client.living(),
+            parent: parent.to_owned(),
+            target_parents,
+            marker: None,
+            call_session: None,
+        })))
+    }
+
+    /// Waits for the earlier calls to finish. The first poll fixes the order.
+    ///
+    /// If `session` had a hold, the caller's writes fail once it has expired. Otherwise, and for
+    /// `None`, they use the session that is current when they start.
+    pub(crate) async fn lock(
+        &self,
+        session: Option<CallSession>,
+    ) -> MutexGuard<'_, ExactlyOnceWriter> {
+        // Without cooperative budget, Tokio would yield before it has queued this call.
+        let mut writer = unconstrained(self.0.lock()).await;
+        writer.call_session = session;
+        writer
+    }
+}
+
 /// Applies the writes of one handle exactly once.
 #[derive(Debug)]
 pub(crate) struct ExactlyOnceWriter {
@@ -162,23 +198,11 @@ pub(crate) struct ExactlyOnceWriter {
     /// missing.
     target_parents: Vec<String>,
     marker: Option<MarkerNode>,
+    /// The session of the call that has locked the writer. See [`SharedWriter::lock`].
+    call_session: Option<CallSession>,
 }
 
 impl ExactlyOnceWriter {
-    /// Creates a writer. The marker znode is not created until the first write.
-    pub(crate) fn new(
-        client: &Client,
-        parent: &str,
-        target_parents: Vec<String>,
-    ) -> ExactlyOnceWriter {
-        ExactlyOnceWriter {
-            client: client.living(),
-            parent: parent.to_owned(),
-            target_parents,
-            marker: None,
-        }
-    }
-
     /// Applies the groups in order, each as one atomic multi.
     ///
     /// If the server rejects a group, no later group is applied, and the error's operation index is
@@ -232,7 +256,7 @@ impl ExactlyOnceWriter {
     /// client might delete both that znode and the marker in the meantime. The write then finds the
     /// marker missing, and so detects the deletion.
     pub(crate) async fn ensure_marker(&mut self) -> Result<&mut MarkerNode, Error> {
-        let current = self.client.living();
+        let current = self.session()?;
         if current != self.client {
             // The old marker was deleted when its session ended.
             self.client = current;
@@ -246,11 +270,21 @@ impl ExactlyOnceWriter {
 
     /// Creates any target parents that are missing.
     pub(crate) async fn create_parents(&self) -> Result<(), Error> {
-        let client = &self.client.living();
+        let client = &self.session()?;
         for path in &self.target_parents {
             retry_on_disconnect(client, || create_path(client, path)).await?;
         }
         Ok(())
+    }
+
+    /// Returns the client of the current session, unless the call must stay in an earlier one.
+    fn session(&self) -> Result<Client, Error> {
+        // The check comes second, so that an expiry between the two steps cannot be missed.
+        let current = self.client.living();
+        if let Some(session) = &self.call_session {
+            session.check_write().map_err(|error| error.with_path(&self.parent))?;
+        }
+        Ok(current)
     }
 }
 

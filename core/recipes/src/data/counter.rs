@@ -14,14 +14,12 @@
 //! retries. While that lock is in use, every other update acquires it too. Otherwise a nearby
 //! client, which has no conflicts, would keep overtaking a distant one.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::internal::CallSession;
 use pinfold_client::{Client, Error, MultiOp};
-use tokio::sync::Mutex;
 
-use crate::base::exactly_once::{ExactlyOnceWriter, is_marker_lost_before_write};
+use crate::base::exactly_once::{ExactlyOnceWriter, SharedWriter, is_marker_lost_before_write};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::invalid_argument;
 use crate::base::znode::none_if_missing;
@@ -33,12 +31,14 @@ const MAX_CONFLICTS: u32 = 3;
 
 /// A distributed counter, shared by all clients that use the same path.
 ///
-/// The initial value is 0. Clones share one handle, which applies their updates one at a time.
+/// The initial value is 0. Clones share one handle, which applies their updates one at a time, in
+/// the order in which the futures are first polled. If the session has a hold at that time, the
+/// update never moves to a later session.
 #[derive(Clone, Debug)]
 pub struct Counter {
     client: Client,
     path: String,
-    writer: Arc<Mutex<ExactlyOnceWriter>>,
+    writer: SharedWriter,
 }
 
 /// The outcome of one attempt to update the value.
@@ -51,8 +51,8 @@ enum UpdateOutcome {
 impl Counter {
     /// Creates a handle to the counter at `path`. The znode is created by the first update.
     pub fn new(client: Client, path: &str) -> Counter {
-        let writer = ExactlyOnceWriter::new(&client, path, vec![path.to_owned()]);
-        Counter { client, path: path.to_owned(), writer: Arc::new(Mutex::new(writer)) }
+        let writer = SharedWriter::new(&client, path, vec![path.to_owned()]);
+        Counter { client, path: path.to_owned(), writer }
     }
 
     /// Returns the current value.
@@ -115,7 +115,7 @@ impl Counter {
         &self,
         compute: impl Fn(i64) -> Result<Option<i64>, Error>,
     ) -> Result<Option<i64>, Error> {
-        let mut writer = self.writer.lock().await;
+        let mut writer = self.writer.lock(Some(CallSession::of(&self.client))).await;
         let mut hold: Option<Hold> = None;
         let mut conflicts = 0;
         let line = format!("{}/line", self.path);

@@ -17,6 +17,7 @@ use crate::base::payload::{check_payload, decode, encode};
 use crate::base::registration::{Registration, validate_id};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::claim_lost;
+use crate::base::turns::in_turn;
 use crate::base::znode::create_path;
 use crate::data::cache::{CacheEvent, CachedNode, TreeCache};
 
@@ -240,20 +241,31 @@ impl Membership {
 
     /// Replaces the member's data. If the connection drops, the call waits for it to recover.
     ///
+    /// Overlapping calls are applied one at a time, in the order in which they are first polled.
+    ///
     /// # Errors
     /// Returns `CLAIM_LOST` if the membership was lost, and `INVALID_ARGUMENT` if `data` exceeds
     /// [`crate::max_payload`]. Returns `CONNECTION_LOSS` if no server responds before the
     /// membership is lost. Also fails if the session ends.
     pub async fn update(&self, data: Bytes) -> Result<(), Error> {
         check_payload(&self.client, "the data", &data)?;
-        let path = self.path();
-        if !self.is_member() {
-            return Err(claim_lost(path, "the group membership was lost"));
-        }
+        self.check_membership()?;
         let record = encode(&MemberHead { capacity: self.capacity }, &data);
+        in_turn(&self.client, self.path(), self.write(record)).await
+    }
+
+    async fn write(&self, record: Bytes) -> Result<(), Error> {
+        self.check_membership()?;
         let write = retry_on_disconnect(&self.client, || self.registration.write(record.clone()));
         let written = self.guard.await_write(write).await?;
-        written.map(drop).ok_or_else(|| claim_lost(path, "the member's znode was removed"))
+        written.map(drop).ok_or_else(|| claim_lost(self.path(), "the member's znode was removed"))
+    }
+
+    fn check_membership(&self) -> Result<(), Error> {
+        if self.is_member() {
+            return Ok(());
+        }
+        Err(claim_lost(self.path(), "the group membership was lost"))
     }
 
     /// Leaves the group. On success, the member's znode has been deleted.

@@ -15,16 +15,15 @@
 //! check. As a result, each round has exactly the configured size, and leftovers from an aborted
 //! round cannot open the next round.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
+use pinfold_client::internal::CallSession;
 use pinfold_client::{Client, Error, ErrorCode, MultiOp, Watch};
-use tokio::sync::Mutex;
 
-use crate::base::exactly_once::ExactlyOnceWriter;
+use crate::base::exactly_once::SharedWriter;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::{claim_lost, invalid_argument, wait_for_watch};
+use crate::base::turns::in_turn;
 use crate::base::znode::{create_persistent_op, none_if_missing, parent};
 use crate::lock::contender::{Contender, Rule};
 use crate::lock::hold::Hold;
@@ -36,19 +35,16 @@ use crate::lock::parent::Parent;
 pub struct Barrier {
     client: Client,
     path: String,
-    writer: Arc<Mutex<ExactlyOnceWriter>>,
+    writer: SharedWriter,
 }
 
 impl Barrier {
     /// Creates a handle to the barrier at `path`. This does not set the barrier. Use
     /// [`Barrier::set`] for that.
     pub fn new(client: Client, path: &str) -> Barrier {
-        let writer = ExactlyOnceWriter::new(
-            &client,
-            &format!("{path}-handles"),
-            vec![parent(path).to_owned()],
-        );
-        Barrier { client, path: path.to_owned(), writer: Arc::new(Mutex::new(writer)) }
+        let writer =
+            SharedWriter::new(&client, &format!("{path}-handles"), vec![parent(path).to_owned()]);
+        Barrier { client, path: path.to_owned(), writer }
     }
 
     /// Sets the barrier, unless it is already set. The barrier remains set after the session ends.
@@ -74,7 +70,13 @@ impl Barrier {
     /// Applies `op` exactly once. The error code `already_done` means that the barrier is already
     /// in the requested state, and counts as success.
     async fn apply(&self, op: MultiOp, already_done: ErrorCode) -> Result<(), Error> {
-        match self.writer.lock().await.commit(&[vec![op]]).await {
+        let client = self.client.living();
+        let session = CallSession::of(&client);
+        let commit = async {
+            session.check().map_err(|error| error.with_path(&self.path))?;
+            self.writer.lock(Some(session)).await.commit(&[vec![op]]).await
+        };
+        match in_turn(&client, &self.path, commit).await {
             Err(error) if error.is(already_done) && error.op_index() == Some(0) => Ok(()),
             outcome => outcome,
         }

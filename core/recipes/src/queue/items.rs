@@ -16,12 +16,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
+use pinfold_client::internal::CallSession;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
 use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::base::bulk::split_into_batches;
-use crate::base::exactly_once::ExactlyOnceWriter;
+use crate::base::exactly_once::SharedWriter;
 use crate::base::in_transit::Transits;
 use crate::base::payload::check_payload;
 use crate::base::retry::retry_on_disconnect;
@@ -63,7 +64,7 @@ pub(crate) struct Items {
     /// The parent of the claims in a locking queue, or `None` for a plain queue. Items with a claim
     /// are not available.
     pub(crate) claims: Option<String>,
-    writer: Arc<tokio::sync::Mutex<ExactlyOnceWriter>>,
+    writer: SharedWriter,
     listing: Arc<Mutex<CachedListing>>,
     /// The items that may have been removed from the queue, but have not reached the caller.
     pub(crate) transits: Transits,
@@ -93,11 +94,7 @@ impl Items {
         claims: Option<String>,
     ) -> Items {
         let target_parents = std::iter::once(&parent).chain(&claims).cloned().collect();
-        let writer = Arc::new(tokio::sync::Mutex::new(ExactlyOnceWriter::new(
-            &client,
-            &handles,
-            target_parents,
-        )));
+        let writer = SharedWriter::new(&client, &handles, target_parents);
         Items {
             client,
             parent,
@@ -120,7 +117,7 @@ impl Items {
 
     /// Creates the parents of the items and claims if they are missing.
     pub(crate) async fn create_parents(&self) -> Result<(), Error> {
-        self.writer.lock().await.create_parents().await
+        self.writer.lock(None).await.create_parents().await
     }
 
     /// Adds the items in order, all with the same priority.
@@ -136,7 +133,7 @@ impl Items {
         let acl = Acl::client_default();
         let creates = data.into_iter().map(|data| MultiOp::create(&path, data, mode, &acl));
         let groups = split_into_batches(&self.client, creates, MAX_BATCH_LEN);
-        let outcome = self.commit_all(&groups).await;
+        let outcome = self.commit_all(&groups, CallSession::of(&self.client)).await;
         self.invalidate_listing();
         outcome
     }
@@ -158,14 +155,19 @@ impl Items {
             acl: Acl::client_default(),
             ttl_ms: 0,
         };
-        let outcome = self.commit_all(&[vec![create]]).await;
+        // The item would be lost if this write ended with a holder's session.
+        let outcome = self.writer.lock(None).await.commit(&[vec![create]]).await;
         self.invalidate_listing();
         outcome
     }
 
-    /// Applies each group exactly once, as one multi.
-    pub(crate) async fn commit_all(&self, groups: &[Vec<MultiOp>]) -> Result<(), Error> {
-        self.writer.lock().await.commit(groups).await
+    /// Applies each group exactly once, as one multi, for a call that was made in `session`.
+    pub(crate) async fn commit_all(
+        &self,
+        groups: &[Vec<MultiOp>],
+        session: CallSession,
+    ) -> Result<(), Error> {
+        self.writer.lock(Some(session)).await.commit(groups).await
     }
 
     /// Waits for this handle's earlier writes to finish, then applies `ops` exactly once. Returns
@@ -181,7 +183,7 @@ impl Items {
         // Item names are reused if the parent is deleted and created again. The read is sent at
         // once, so that it overlaps with the wait for the earlier writes.
         let reading = retry_on_disconnect(&self.client, || self.client.exists(item));
-        let (mut writer, found) = tokio::join!(self.writer.lock(), reading);
+        let (mut writer, found) = tokio::join!(self.writer.lock(None), reading);
         if !claim.is_held() {
             return Err(claim_lost(claim.path(), "the claim on the item is no longer held"));
         }

@@ -40,7 +40,9 @@ use crate::queue::standby;
 
 /// A distributed queue in which consumers claim items and delete them only after processing.
 ///
-/// Clones share one handle, which applies their writes one at a time.
+/// Clones share one handle, which applies their writes one at a time. Items are added in the order
+/// in which the futures are first polled. If the session has a hold at that time, the write never
+/// moves to a later session.
 ///
 /// ```no_run
 /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {

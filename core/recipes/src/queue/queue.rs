@@ -24,6 +24,7 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
+use pinfold_client::internal::CallSession;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -36,7 +37,9 @@ use crate::queue::standby;
 
 /// A distributed FIFO queue, shared by all clients that use the same path.
 ///
-/// Clones share one handle, which applies their writes one at a time.
+/// Clones share one handle, which applies their writes one at a time. Items are added in the order
+/// in which the futures are first polled. If the session has a hold at that time, the write never
+/// moves to a later session.
 ///
 /// ```no_run
 /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
@@ -258,6 +261,7 @@ fn put_back(
 /// item back if the caller drops its future.
 async fn try_take(items: &Items) -> Result<Option<QueueItem>, Error> {
     let (sender, receiver) = oneshot::channel();
+    let session = CallSession::of(&items.client);
     let task_items = items.clone();
     let in_transit = items.transits.begin();
     tokio::spawn(async move {
@@ -265,7 +269,7 @@ async fn try_take(items: &Items) -> Result<Option<QueueItem>, Error> {
         let mut sender = sender;
         let taken = tokio::select! {
             biased;
-            taken = take_first(&task_items) => taken,
+            taken = take_first(&task_items, &session) => taken,
             // It is safe to cancel `take_first` here. If a delete is in flight, a separate task
             // finishes it and then puts the item back.
             () = sender.closed() => return task_items.invalidate_listing(),
@@ -279,11 +283,11 @@ async fn try_take(items: &Items) -> Result<Option<QueueItem>, Error> {
     }
 }
 
-async fn take_first(items: &Items) -> Result<Option<TakenItem>, Error> {
+async fn take_first(items: &Items, session: &CallSession) -> Result<Option<TakenItem>, Error> {
     let mut tried = HashSet::new();
     while let Some(name) = items.next(&tried).await? {
         while let Some((item, stat)) = items.read(&name).await? {
-            match delete(items, &item, &stat).await {
+            match delete(items, &item, &stat, session.clone()).await {
                 Ok(taken) => return Ok(Some(taken)),
                 Err(error) if error.is(NoNode) => break,
                 // Either the item's data changed or the marker znode was deleted. Read the item
@@ -305,14 +309,19 @@ async fn take_first(items: &Items) -> Result<Option<TakenItem>, Error> {
 
 /// Deletes the item, which gives this consumer sole ownership of it. The delete runs to completion
 /// even if the future is dropped.
-async fn delete(items: &Items, item: &QueueItem, stat: &Stat) -> Result<TakenItem, Error> {
+async fn delete(
+    items: &Items,
+    item: &QueueItem,
+    stat: &Stat,
+    session: CallSession,
+) -> Result<TakenItem, Error> {
     let task_items = items.clone();
     let item = item.clone();
     let version = stat.version;
     let in_transit = items.transits.begin();
     let deleted = tokio::spawn(async move {
         let delete = MultiOp::Delete { path: item.path.clone(), version };
-        task_items.commit_all(&[vec![delete]]).await?;
+        task_items.commit_all(&[vec![delete]], session).await?;
         Ok(TakenItem {
             items: task_items,
             runtime: Handle::current(),

@@ -8,6 +8,7 @@ mod app;
 mod bad_input;
 mod client_limits;
 mod fixture;
+mod order;
 mod outage;
 mod released;
 mod warnings;

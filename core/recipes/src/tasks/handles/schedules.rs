@@ -12,6 +12,7 @@ use pinfold_client::{Client, Error, MultiOp, Outcome};
 use crate::base::bulk;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::invalid_argument;
+use crate::base::turns::in_turn;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::handles::queue::{TaskQueue, only_task};
 use crate::tasks::layout::{Creator, Layout};
@@ -68,13 +69,14 @@ impl Schedules {
         may_replace: impl Fn(&ScheduleRecord) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let wanted = ScheduleRecord::new(definition, now(&self.client))?;
+        let path = self.path(&definition.name)?;
         let update = self.update(&definition.name, |before| {
             let Some(Ok(before)) = before else { return Ok(Some(wanted.clone())) };
             may_replace(&before)?;
             let next = wanted.clone().replacing(&before);
             Ok((next != before).then_some(next))
         });
-        self.layout.keep_acl_fresh(&self.client, update).await
+        in_turn(&self.client, &path, self.layout.keep_acl_fresh(&self.client, update)).await
     }
 
     /// Adds a schedule like [`Schedules::add_definition`], given as a struct.
@@ -130,10 +132,15 @@ impl Schedules {
     /// ends or the server rejects a request.
     pub async fn remove(&self, name: &str) -> Result<bool, Error> {
         let path = self.path(name)?;
+        in_turn(&self.client, &path, self.delete(&path)).await
+    }
+
+    /// Deletes the schedule at `path`. Returns `false` if it does not exist.
+    async fn delete(&self, path: &str) -> Result<bool, Error> {
         let mut backoff = Backoff::new();
         let mut reply_lost = false;
         loop {
-            match none_if_missing(self.client.delete(&path, -1).await) {
+            match none_if_missing(self.client.delete(path, -1).await) {
                 Ok(removed) => return Ok(removed.is_some() || reply_lost),
                 Err(error) => {
                     reply_lost |= error.outcome() == Outcome::MaybeApplied;
@@ -176,7 +183,7 @@ impl Schedules {
 
     async fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {
         let path = self.path(name)?;
-        self.update(name, |before| {
+        let update = self.update(name, |before| {
             let mut record = existing(name, &path, before)?;
             if record.head.is_paused == paused {
                 return Ok(None);
@@ -184,8 +191,8 @@ impl Schedules {
             record.head.is_paused = paused;
             record.head.since_ms = 0;
             Ok(Some(record))
-        })
-        .await
+        });
+        in_turn(&self.client, &path, update).await
     }
 
     /// Reads a schedule, applies `modify` and writes the result. Nothing is written if `modify`

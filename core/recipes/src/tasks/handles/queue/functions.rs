@@ -2,12 +2,15 @@
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NodeExists;
-use pinfold_client::{CreateMode, Error};
+use pinfold_client::{Client, CreateMode, Error};
 
+use super::pause::delete_marker;
 use super::{QueueInner, TaskQueue};
 use crate::base::payload::encode;
 use crate::base::retry::retry_on_disconnect;
+use crate::base::turns::in_turn;
 use crate::base::znode::none_if_missing;
+use crate::tasks::layout::Layout;
 use crate::tasks::model::options::check_name;
 use crate::tasks::operations::aliases::read_aliases;
 use crate::tasks::operations::controls::{read_control, read_controls};
@@ -114,30 +117,45 @@ impl TaskQueue {
         let QueueInner { client, layout, .. } = &*self.inner();
         check_name(name)?;
         let path = layout.function(name, setting);
-        retry_on_disconnect(client, || layout.prepare(client)).await?;
-        let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
-        let create = |path: &str, data| creator.create(client, path, data, CreateMode::Persistent);
-        retry_on_disconnect(client, || async {
-            while none_if_missing(client.set(&path, data.clone(), -1).await)?.is_none() {
-                let created = match none_if_missing(create(&path, data.clone()).await) {
-                    Ok(Some(_)) => break,
-                    Ok(None) => create(&layout.functions(), Bytes::new()).await,
-                    Err(error) => Err(error),
-                };
-                match created {
-                    Err(error) if !error.is(NodeExists) => return Err(error),
-                    _ => {}
-                }
-            }
-            Ok(())
-        })
-        .await
+        in_turn(client, &line(layout, name), store_setting(client, layout, &path, data)).await
     }
 
     async fn remove_setting(&self, name: &str, setting: Setting) -> Result<(), Error> {
         let QueueInner { client, layout, .. } = &*self.inner();
         check_name(name)?;
         let path = layout.function(name, setting);
-        none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
+        in_turn(client, &line(layout, name), delete_marker(client, &path)).await
     }
+}
+
+/// Returns the path under which the changes to a function's pause and limit take turns.
+fn line(layout: &Layout, name: &str) -> String {
+    layout.function(name, Setting::Paused)
+}
+
+/// Creates or replaces the setting at `path`.
+async fn store_setting(
+    client: &Client,
+    layout: &Layout,
+    path: &str,
+    data: Bytes,
+) -> Result<(), Error> {
+    retry_on_disconnect(client, || layout.prepare(client)).await?;
+    let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
+    let create = |path: &str, data| creator.create(client, path, data, CreateMode::Persistent);
+    retry_on_disconnect(client, || async {
+        while none_if_missing(client.set(path, data.clone(), -1).await)?.is_none() {
+            let created = match none_if_missing(create(path, data.clone()).await) {
+                Ok(Some(_)) => break,
+                Ok(None) => create(&layout.functions(), Bytes::new()).await,
+                Err(error) => Err(error),
+            };
+            match created {
+                Err(error) if !error.is(NodeExists) => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    })
+    .await
 }

@@ -10,6 +10,7 @@ use crate::base::payload::decode;
 use crate::base::registration::validate_id;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::wait_for_connection;
+use crate::base::turns::in_turn;
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
@@ -27,14 +28,8 @@ impl TaskQueue {
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn pause(&self) -> Result<(), Error> {
         let QueueInner { client, layout, .. } = &*self.inner();
-        retry_on_disconnect(client, || layout.prepare(client)).await?;
         let path = layout.paused();
-        let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
-        let create = || creator.create(client, &path, Bytes::new(), CreateMode::Persistent);
-        match retry_on_disconnect(client, create).await {
-            Err(error) if !error.is(NodeExists) => Err(error),
-            _ => Ok(()),
-        }
+        in_turn(client, &path, create_queue_marker(client, layout, &path)).await
     }
 
     /// Resumes the queue. Does nothing if it is not paused.
@@ -44,7 +39,7 @@ impl TaskQueue {
     pub async fn resume(&self) -> Result<(), Error> {
         let QueueInner { client, layout, .. } = &*self.inner();
         let path = layout.paused();
-        none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
+        in_turn(client, &path, delete_marker(client, &path)).await
     }
 
     /// Returns `true` if the queue is paused.
@@ -70,19 +65,7 @@ impl TaskQueue {
         let QueueInner { client, layout, .. } = &*self.inner();
         validate_id(worker)?;
         let path = layout.paused_worker(worker);
-        let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
-        let create = |path: &str| creator.persistent_op(path.to_owned(), Bytes::new());
-        // One multi creates the parent and the marker, so an ACL that denies the marker to this
-        // client leaves no parent behind.
-        for ops in [vec![create(&layout.paused_workers()), create(&path)], vec![create(&path)]] {
-            match retry_on_disconnect(client, || client.multi(ops.clone())).await {
-                Err(error) if error.is(NodeExists) || error.is(NoNode) || error.is(NoAuth) => {}
-                outcome => return outcome.map(drop),
-            }
-        }
-        // The marker exists, the queue does not, or only the default ACL admits this client.
-        let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
-        retry_on_disconnect(client, || creator.create_path(client, &path)).await
+        in_turn(client, &path, create_worker_marker(client, layout, &path)).await
     }
 
     /// Allows a paused worker to receive tasks again. Does nothing if it is not paused.
@@ -93,7 +76,7 @@ impl TaskQueue {
         let QueueInner { client, layout, .. } = &*self.inner();
         validate_id(worker)?;
         let path = layout.paused_worker(worker);
-        none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
+        in_turn(client, &path, delete_marker(client, &path)).await
     }
 
     /// Pauses a worker and waits until it holds no tasks or is not registered.
@@ -120,6 +103,39 @@ impl TaskQueue {
         drained(client, layout).await?;
         retry_on_disconnect(client, || self.counts()).await
     }
+}
+
+/// Creates the znode at `path` that pauses the queue, unless it exists.
+async fn create_queue_marker(client: &Client, layout: &Layout, path: &str) -> Result<(), Error> {
+    retry_on_disconnect(client, || layout.prepare(client)).await?;
+    let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
+    let create = || creator.create(client, path, Bytes::new(), CreateMode::Persistent);
+    match retry_on_disconnect(client, create).await {
+        Err(error) if !error.is(NodeExists) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Creates the znode at `path` that pauses a worker, unless it exists.
+async fn create_worker_marker(client: &Client, layout: &Layout, path: &str) -> Result<(), Error> {
+    let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
+    let create = |path: &str| creator.persistent_op(path.to_owned(), Bytes::new());
+    // One multi creates the parent and the marker, so an ACL that denies the marker to this
+    // client leaves no parent behind.
+    for ops in [vec![create(&layout.paused_workers()), create(path)], vec![create(path)]] {
+        match retry_on_disconnect(client, || client.multi(ops.clone())).await {
+            Err(error) if error.is(NodeExists) || error.is(NoNode) || error.is(NoAuth) => {}
+            outcome => return outcome.map(drop),
+        }
+    }
+    // The marker exists, the queue does not, or only the default ACL admits this client.
+    let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
+    retry_on_disconnect(client, || creator.create_path(client, path)).await
+}
+
+/// Deletes the znode at `path`, unless it is missing.
+pub(super) async fn delete_marker(client: &Client, path: &str) -> Result<(), Error> {
+    none_if_missing(retry_on_disconnect(client, || client.delete(path, -1)).await).map(drop)
 }
 
 /// Waits until the worker advertises no capacity and holds no tasks, or is not registered.

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::invalid_argument;
+use crate::base::turns::in_turn;
 use crate::tasks::handles::schedules::Schedules;
 use crate::tasks::model::schedule::definition::{Overlap, ScheduleDefinition};
 use crate::tasks::model::schedule::due::{MissedTimes, Timing};
@@ -76,14 +77,18 @@ impl Schedules {
     /// [`Schedules::remove`].
     pub async fn remove_undeclared(&self, name: &str) -> Result<bool, Error> {
         let path = self.path(name)?;
-        match retry_on_disconnect(&self.client, || self.read(&path)).await? {
+        in_turn(&self.client, &path, self.delete_undeclared(name, &path)).await
+    }
+
+    async fn delete_undeclared(&self, name: &str, path: &str) -> Result<bool, Error> {
+        match retry_on_disconnect(&self.client, || self.read(path)).await? {
             None => return Ok(false),
             Some((Ok(record), _)) => check_undeclared(name, &record)?,
             Some((Err(_), _)) => {}
         }
         // The master rewrites the record at each due time, so on a slow link a version check could
         // fail for ever. Workers never turn an existing schedule into a declared one.
-        self.remove(name).await
+        self.delete(path).await
     }
 
     /// Returns all schedules, sorted by name.

@@ -1,0 +1,140 @@
+//! Tests that overlapping calls keep their order, and that a holder's calls keep their session.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::{join_all, try_join_all};
+use pinfold_client::{Client, Error};
+use pinfold_recipes::{
+    Barrier, Counter, Group, Lock, LockingQueue, Queue, ScheduleDefinition, Schedules, TaskQueue,
+    Timing,
+};
+use pinfold_server::embedded::{Link, Server};
+use tokio::task::coop::consume_budget;
+
+use crate::fixture::{Fixture, connect};
+
+/// Polls `first` when the task has no cooperative budget left, and `second` when it has some again.
+async fn overlap<T>(
+    first: impl Future<Output = Result<T, Error>>,
+    second: impl Future<Output = Result<T, Error>>,
+) {
+    let mut first = Box::pin(first);
+    while consume_budget().now_or_never().is_some() {}
+    assert!(first.as_mut().now_or_never().is_none());
+    tokio::task::yield_now().await;
+    try_join_all([second.boxed_local(), first.boxed_local()]).await.unwrap();
+}
+
+#[tokio::test]
+async fn counter_and_queue_writes_keep_their_order_without_budget() {
+    let fixture = Fixture::start();
+    let client = fixture.client().await;
+    let counter = Counter::new(client.clone(), &fixture.root("counter"));
+    overlap(counter.set(1), counter.set(2)).await;
+    assert_eq!(counter.get().await.unwrap(), 2);
+
+    let queue = Queue::new(client, &fixture.root("queue"));
+    overlap(queue.put("first"), queue.put("second")).await;
+    assert_eq!(queue.take().await.unwrap().data, "first");
+}
+
+#[tokio::test]
+async fn overlapping_member_updates_take_one_write_each_and_the_last_wins() {
+    let fixture = Fixture::embedded();
+    let client = fixture.client().await;
+    let group = Group::new(client.clone(), "/group");
+    let membership = group.join("a", Bytes::new(), 1).await.unwrap();
+    try_join_all((1..=200).map(|load| membership.update(load.to_string().into()))).await.unwrap();
+
+    assert_eq!(group.members().await.unwrap()[0].data, "200");
+    // A rejected write uses a zxid too.
+    let stat = client.exists(membership.path()).await.unwrap().unwrap();
+    assert_eq!(stat.mzxid - stat.czxid, 200);
+}
+
+#[tokio::test]
+async fn the_last_switch_wins_across_handles() {
+    let fixture = Fixture::start();
+    let client = fixture.client().await;
+    let root = fixture.root("switches");
+
+    let queue = || TaskQueue::new(client.clone(), &root);
+    overlap(queue().pause(), queue().resume()).await;
+    assert!(!queue().is_paused().await.unwrap());
+    overlap(queue().pause_function("f"), queue().resume_function("f")).await;
+    assert_eq!(queue().function_controls().await.unwrap(), []);
+    overlap(queue().pause_worker("w"), queue().resume_worker("w")).await;
+    assert_eq!(client.exists(&format!("{root}/resting/w")).await.unwrap(), None);
+
+    let schedules = || Schedules::new(client.clone(), &root);
+    let daily = ScheduleDefinition::new("daily", Timing::Every { every_ms: 86_400_000 });
+    overlap(schedules().add_definition(&daily), schedules().pause("daily")).await;
+    overlap(schedules().resume("daily"), schedules().pause("daily")).await;
+    assert!(schedules().list().await.unwrap()[0].is_paused);
+
+    let barrier = || Barrier::new(client.clone(), &format!("{root}/gates/today/gate"));
+    overlap(barrier().set(), barrier().remove()).await;
+    assert!(!barrier().is_set().await.unwrap());
+}
+
+#[tokio::test]
+async fn dropped_switch_is_never_sent_and_delays_no_later_one() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("dropped"));
+    let mut pause = Box::pin(queue.pause_function("f"));
+    assert!(pause.as_mut().now_or_never().is_none());
+    assert!(queue.resume_function("f").now_or_never().is_none());
+
+    // The switch of another function does not wait for the unfinished one.
+    tokio::time::timeout(Duration::from_secs(60), queue.pause_function("g"))
+        .await
+        .unwrap()
+        .unwrap();
+    pause.await.unwrap();
+    assert_eq!(queue.function_controls().await.unwrap().len(), 2);
+    queue.resume_function("f").await.unwrap();
+    assert_eq!(queue.function_controls().await.unwrap().len(), 1);
+}
+
+/// Starts three writes each to a counter and two queues, and expires the session while they wait.
+/// Returns the number of writes that were applied.
+async fn write_across_expiry(server: &Server, client: &Client) -> usize {
+    let counter = Counter::new(client.clone(), "/counter");
+    let queue = Queue::new(client.clone(), "/queue");
+    let locking = LockingQueue::new(client.clone(), "/locking");
+    let session = client.session().unwrap().id;
+    server.set_link(Some(session), Link::Paused);
+
+    let writes = (0..3).flat_map(|_| {
+        let add = counter.add(1).map(|sum| sum.map(drop));
+        [add.boxed_local(), queue.put("old").boxed_local(), locking.put("old").boxed_local()]
+    });
+    let mut writes = join_all(writes);
+    assert!((&mut writes).now_or_never().is_none());
+    server.expire_session(session).unwrap();
+    server.set_link(None, Link::Open);
+    for error in writes.await.into_iter().filter_map(Result::err) {
+        assert_eq!(error.name(), "SESSION_EXPIRED");
+    }
+
+    // A call that is made after the expiry belongs to the new session.
+    let sum = counter.add(0).await.unwrap();
+    usize::try_from(sum).unwrap() + queue.len().await.unwrap() + locking.len().await.unwrap()
+}
+
+#[tokio::test]
+async fn waiting_writes_of_a_holder_end_with_its_session() {
+    let server = Server::start().unwrap();
+    let client = connect(&server.address()).await;
+    let _hold = Lock::new(client.clone(), "/lock").acquire(Bytes::new()).await.unwrap();
+    assert_eq!(write_across_expiry(&server, &client).await, 0);
+}
+
+#[tokio::test]
+async fn waiting_writes_of_a_producer_continue_in_the_next_session() {
+    let server = Server::start().unwrap();
+    let client = connect(&server.address()).await;
+    assert_eq!(write_across_expiry(&server, &client).await, 6);
+}
