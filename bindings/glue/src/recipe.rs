@@ -13,6 +13,7 @@ mod hosted_worker;
 mod lock;
 mod master;
 pub(crate) mod memory_queue;
+mod ordering;
 mod partitioner;
 mod path_cache;
 mod persistent_node;
@@ -34,10 +35,10 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, Either, join_all, poll_fn, ready, select};
+use futures::future::{AbortHandle, BoxFuture, Either, join_all, poll_fn, ready, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client as core;
-use pinfold_client::internal::{bind_write, is_stalled};
+use pinfold_client::internal::{CallSession, bind_write, is_stalled};
 use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue, wait_for_safety_margin};
 use pinfold_system::internal::lock;
 use rustc_hash::FxHashMap;
@@ -49,6 +50,7 @@ use crate::argument::RecipeCall;
 use crate::error::code;
 use crate::inbox::Inbox;
 use crate::{Error, Item, Outcome, RecipeEvent, RecipeEventKind, Value};
+use ordering::{bind_to_session, is_session_bound, is_switch, make_abortable, start_at_once};
 use path_cache::PathCache;
 use running::{AnyRunning, Recipe, Running};
 use services::Services;
@@ -112,6 +114,8 @@ struct LostRecipe {
 struct Pending {
     /// Cancels the operation. This is `None` once it has been used.
     cancel: Option<oneshot::Sender<()>>,
+    /// Keeps a cancelled switch from being polled again.
+    abort: Option<AbortHandle>,
     /// Whether to stop the recipe that the operation starts, because no caller will own it.
     is_abandoned: bool,
 }
@@ -119,6 +123,9 @@ struct Pending {
 impl Pending {
     /// Cancels the operation. Returns `false` if it has already been cancelled.
     fn cancel(&mut self) -> bool {
+        if let Some(abort) = &self.abort {
+            abort.abort();
+        }
         // Sending fails if the operation is already completing, which is harmless.
         self.cancel.take().map(|cancel| cancel.send(())).is_some()
     }
@@ -205,9 +212,10 @@ impl Recipes {
             return Ok(());
         }
 
-        let is_progress = matches!(call.operation().name, "worker_progress" | "claim_progress");
+        let name = call.operation().name;
+        let is_progress = matches!(name, "worker_progress" | "claim_progress");
         // An item whose completion is aborted would be processed again.
-        let is_completion = call.operation().name == "locking_queue_complete";
+        let is_completion = name == "locking_queue_complete";
         let grace = if is_completion { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
         let mut work = self.clone().run_catching_panics(ticket, call).boxed();
 
@@ -223,9 +231,19 @@ impl Recipes {
             }
         }
 
+        let mut abort = None;
+        if is_session_bound(name) {
+            work = bind_to_session(work, CallSession::of(&self.session));
+        } else if is_switch(name) {
+            let (abortable, handle) = make_abortable(work);
+            work = abortable;
+            abort = Some(handle);
+        }
+
         // Register the operation before the executor can complete it and remove the entry.
         let (cancel, cancelled) = oneshot::channel();
-        lock(&self.pending).insert(ticket, Pending { cancel: Some(cancel), is_abandoned: false });
+        let pending = Pending { cancel: Some(cancel), abort, is_abandoned: false };
+        lock(&self.pending).insert(ticket, pending);
         let ops = lock(&self.ops);
         let submission = Submission { ticket, work, cancelled, grace };
         if ops.as_ref().is_some_and(|ops| ops.send(submission).is_ok()) {
@@ -456,7 +474,7 @@ impl Recipes {
 
     /// Registers a running recipe, using `ticket` as its handle.
     fn register<T: Recipe>(&self, ticket: u64, recipe: T) {
-        lock(&self.running).insert(ticket, Box::new(Running::new(recipe)));
+        lock(&self.running).insert(ticket, Box::new(Running::new(recipe, self.session.clone())));
     }
 
     /// Stops the recipe with the given handle and emits its `Ended` event.
@@ -590,7 +608,7 @@ async fn run_until_interrupted(
             Ok(()) = cancelled => Error::cancelled(),
         }
     });
-    match yield_without_budget(select(work, interruption)).await {
+    match yield_without_budget(select(start_at_once(work), interruption)).await {
         Either::Left((result, _)) => result,
         // Dropping `work` releases anything it had started to acquire.
         Either::Right((error, _work)) => Err(error),
@@ -629,7 +647,8 @@ mod tests {
         const OPERATIONS: u64 = 5_000;
         static POLLS: AtomicU64 = AtomicU64::new(0);
         let operation = |_| {
-            let mut step = coop::consume_budget().boxed();
+            // The first poll needs no budget, so the step that does comes after a yield.
+            let mut step = tokio::task::yield_now().then(|()| coop::consume_budget()).boxed();
             let work = poll_fn(move |context| {
                 POLLS.fetch_add(1, Ordering::Relaxed);
                 step.poll_unpin(context).map(|()| Ok(Value::Null))
@@ -638,6 +657,6 @@ mod tests {
         };
         let burst: FuturesUnordered<_> = (0..OPERATIONS).map(operation).collect();
         tokio::spawn(burst.count()).await.unwrap();
-        assert!(POLLS.load(Ordering::Relaxed) < 2 * OPERATIONS, "{POLLS:?} polls");
+        assert!(POLLS.load(Ordering::Relaxed) < 4 * OPERATIONS, "{POLLS:?} polls");
     }
 }

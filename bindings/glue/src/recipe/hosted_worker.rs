@@ -46,6 +46,11 @@ impl Recipe for HostedWorker {
     const DESCRIPTION: &'static str = "a worker";
     const IS_HOLD: bool = true;
 
+    /// The worker repeats a rejected outcome until it stops.
+    fn is_write_bounded(&self) -> bool {
+        false
+    }
+
     async fn next(&self) -> Option<RecipeEvent> {
         let mut probe = self.probe.lock().await;
         loop {

@@ -7,10 +7,15 @@ use super::running::Recipe;
 use super::{Recipes, not_implemented};
 use crate::argument::RecipeCall;
 use crate::value::{Field, Record};
-use crate::{Error, RecipeEvent, RecipeEventKind as Kind, Value};
+use crate::{Error, Outcome, RecipeEvent, RecipeEventKind as Kind, Value};
 
 impl Recipe for PersistentNode {
     const DESCRIPTION: &'static str = "a persistent node";
+
+    /// A write waits for the znode, whose path another session can occupy for any time.
+    fn is_write_bounded(&self) -> bool {
+        self.now().is_some()
+    }
 
     async fn next(&self) -> Option<RecipeEvent> {
         Some(match PersistentNode::next(self).await? {
@@ -58,7 +63,12 @@ impl Recipes {
             "kept" => node.wait(recipe, wait_until_created).await?,
             "set" => {
                 let data = call.bytes("data")?;
-                node.wait(recipe, async |node| node.set(data).await).await??;
+                let written = node.write(recipe, async |node| node.set(data).await).await;
+                // Like every call that a close interrupts, this one fails with `INVALID_HANDLE`.
+                written.map_err(|_| Error {
+                    outcome: Outcome::MaybeApplied,
+                    ..Error::invalid_handle(recipe, PersistentNode::DESCRIPTION)
+                })??;
                 Ok(Value::Done)
             }
             _ => Err(not_implemented(&call)),

@@ -10,15 +10,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use pinfold_client as core;
+use pinfold_client::SessionState;
+use pinfold_client::internal::{last_response, latest_session};
 use pinfold_system::internal::lock;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 
 use super::Recipes;
 use crate::{Error, RecipeEvent};
 
-/// How long a pending write may delay the stop of its recipe.
+/// How long pending writes may delay the stop of their recipe while no response arrives.
 const WRITE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -36,6 +38,12 @@ pub(super) trait Recipe: Send + Sync + Sized + 'static {
 
     /// Returns `true` if the client still holds the recipe's resource, judging by the local clock.
     fn is_held(&self) -> bool {
+        true
+    }
+
+    /// Returns `true` if a pending write waits only for the server to answer the requests up to its
+    /// own. The server answers in order, so each response then brings the write closer to its end.
+    fn is_write_bounded(&self) -> bool {
         true
     }
 
@@ -74,6 +82,7 @@ pub(super) trait AnyRunning: Send + Sync {
 
 pub(super) struct Running<T> {
     slot: Arc<RwLock<Option<T>>>,
+    client: core::Client,
     /// The task that forwards the recipe's events. It borrows the recipe for as long as it runs.
     event_task: Arc<Mutex<Option<JoinHandle<()>>>>,
     /// Becomes `true` when [`Running::take`] is called.
@@ -95,9 +104,10 @@ impl<T> Deref for Borrowed<T> {
 }
 
 impl<T: Recipe> Running<T> {
-    pub(super) fn new(recipe: T) -> Running<T> {
+    pub(super) fn new(recipe: T, client: core::Client) -> Running<T> {
         Running {
             slot: Arc::new(RwLock::new(Some(recipe))),
+            client,
             event_task: Arc::default(),
             stopping: Arc::new(watch::Sender::new(false)),
             settling: Arc::new(watch::Sender::new(())),
@@ -107,6 +117,7 @@ impl<T: Recipe> Running<T> {
     pub(super) fn share(&self) -> Running<T> {
         Running {
             slot: self.slot.clone(),
+            client: self.client.clone(),
             event_task: self.event_task.clone(),
             stopping: self.stopping.clone(),
             settling: self.settling.clone(),
@@ -149,17 +160,18 @@ impl<T: Recipe> Running<T> {
     }
 
     /// Borrows the recipe for a write that can wait indefinitely. If the recipe is stopped in the
-    /// meantime, the write has [`WRITE_GRACE_PERIOD`] to finish, and then fails with a timeout.
+    /// meantime, the write fails with a timeout after [`WRITE_GRACE_PERIOD`] without a response.
     pub(super) async fn write<R>(
         self,
         recipe: u64,
         write: impl AsyncFnOnce(&T) -> R,
     ) -> Result<R, Error> {
         let mut stopping = self.stopping.subscribe();
+        let client = self.client.clone();
         let borrowed = self.borrow(recipe).await?;
         let overdue = async {
             drop(stopping.wait_for(|stopping| *stopping).await);
-            sleep(WRITE_GRACE_PERIOD).await;
+            wait_until_stalled(&*borrowed, &client).await;
         };
         tokio::select! {
             biased;
@@ -179,6 +191,20 @@ impl<T: Recipe> Running<T> {
         self.stopping.send_replace(true);
         self.stop_events().await;
         self.slot.write().await.take()
+    }
+}
+
+/// Waits until the writes of `recipe` have made no progress for [`WRITE_GRACE_PERIOD`].
+async fn wait_until_stalled(recipe: &impl Recipe, client: &core::Client) {
+    let mut deadline = Instant::now() + WRITE_GRACE_PERIOD;
+    while Instant::now() < deadline {
+        sleep_until(deadline).await;
+
+        // A read-only server answers reads, but a write waits for another server.
+        let session = latest_session(client);
+        if recipe.is_write_bounded() && session.state() == SessionState::Connected {
+            deadline = last_response(&session) + WRITE_GRACE_PERIOD;
+        }
     }
 }
 
