@@ -63,7 +63,7 @@ class Watch(AsyncStream[WatchEvent]):
 class Client(Session):
     """A client for asyncio.
 
-    A call takes its place in the order of the session when it is made, not when it is awaited, so
+    A request takes its place in the session's order when it is made, not when it is awaited, so
     many can be under way; answers and callbacks come in the order the session saw them. A call
     that is refused (closed client, full window, forked process) raises at once.
 
