@@ -181,7 +181,7 @@ impl SharedWriter {
         &self,
         session: Option<CallSession>,
     ) -> MutexGuard<'_, ExactlyOnceWriter> {
-        // Without cooperative budget, Tokio would yield before it has queued this call.
+        // Without cooperative budget, some versions of Tokio yield before they queue this call.
         let mut writer = unconstrained(self.0.lock()).await;
         writer.call_session = session;
         writer

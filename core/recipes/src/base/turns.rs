@@ -68,7 +68,7 @@ pub(crate) async fn in_turn<T>(
 ) -> Result<T, Error> {
     let session = CallSession::of(client);
     let place = Place::take(client, path);
-    // Without cooperative budget, Tokio would yield before it has queued this call for the mutex.
+    // Without cooperative budget, some versions of Tokio yield before they queue this call.
     let mut has_previous_expired = unconstrained(place.turn.lock()).await;
 
     // An App repeats a call that fails with `SESSION_EXPIRED`. If the calls after it continued in

@@ -12,6 +12,7 @@ use pinfold_recipes::{
 };
 use pinfold_server::embedded::{Link, Server};
 use tokio::task::coop::consume_budget;
+use tokio::time::timeout;
 
 use crate::fixture::{Fixture, connect};
 
@@ -82,20 +83,23 @@ async fn the_last_switch_wins_across_handles() {
 #[tokio::test]
 async fn dropped_switch_is_never_sent_and_delays_no_later_one() {
     let fixture = Fixture::start();
-    let queue = TaskQueue::new(fixture.client().await, &fixture.root("dropped"));
-    let mut pause = Box::pin(queue.pause_function("f"));
-    assert!(pause.as_mut().now_or_never().is_none());
-    assert!(queue.resume_function("f").now_or_never().is_none());
+    let client = fixture.client().await;
+    let root = fixture.root("dropped");
+    let queue = TaskQueue::new(client.clone(), &root);
+    let marker = format!("{root}/paused");
+    queue.pause().await.unwrap();
+    let before = client.exists(&marker).await.unwrap();
 
-    // The switch of another function does not wait for the unfinished one.
-    tokio::time::timeout(Duration::from_secs(60), queue.pause_function("g"))
-        .await
-        .unwrap()
-        .unwrap();
-    pause.await.unwrap();
-    assert_eq!(queue.function_controls().await.unwrap().len(), 2);
-    queue.resume_function("f").await.unwrap();
-    assert_eq!(queue.function_controls().await.unwrap().len(), 1);
+    let mut earlier = Box::pin(queue.pause());
+    assert!(earlier.as_mut().now_or_never().is_none());
+    assert!(queue.resume().now_or_never().is_none());
+    // The switch of a function does not wait for the unfinished one of the queue.
+    timeout(Duration::from_secs(60), queue.pause_function("f")).await.unwrap().unwrap();
+    earlier.await.unwrap();
+    assert_eq!(client.exists(&marker).await.unwrap(), before);
+
+    queue.resume().await.unwrap();
+    assert!(!queue.is_paused().await.unwrap());
 }
 
 /// Starts three writes each to a counter and two queues, and expires the session while they wait.
