@@ -325,6 +325,8 @@ pub(crate) struct Tables {
     completions: FxHashMap<u64, Completion>,
     watchers: FxHashMap<u64, Arc<Watcher>>,
     listeners: FxHashMap<u64, Arc<Listener>>,
+    /// The token of the last gain that each partitioner's listener has received, by item.
+    partition_tokens: FxHashMap<u64, FxHashMap<String, i64>>,
     /// The pending requests to remove a watch. The key is the request's ticket, and the value is
     /// the ID of the watch.
     removals: FxHashMap<u64, u64>,
@@ -471,10 +473,21 @@ impl Tables {
         self.listeners.values().any(|listener| listener.is_worker)
     }
 
+    /// Records that the listener of the partitioner `recipe` is receiving the gain of `item`.
+    pub(crate) fn record_gain(&mut self, recipe: u64, item: &str, token: i64) {
+        self.partition_tokens.entry(recipe).or_default().insert(item.to_owned(), token);
+    }
+
+    /// Returns the token of the last gain of `item` that the listener of `recipe` has received.
+    pub(crate) fn partition_token(&self, recipe: u64, item: &str) -> Option<i64> {
+        self.partition_tokens.get(&recipe)?.get(item).copied()
+    }
+
     /// Returns the listener for a recipe event, and unregisters it if this is the recipe's last
     /// event.
     pub(crate) fn listener(&mut self, recipe: u64, is_last: bool) -> Option<Arc<Listener>> {
         let listener = if is_last {
+            self.partition_tokens.remove(&recipe);
             self.listeners.remove(&recipe)
         } else {
             self.listeners.get(&recipe).cloned()

@@ -191,6 +191,13 @@ impl Client {
         Ok(ticket)
     }
 
+    /// Binds a partition's write or release to the last gain that the listener has received.
+    fn bind_to_ownership(&self, op: Op) -> Op {
+        let Op::Recipe(call) = op else { return op };
+        let token_of = |recipe, item: &str| lock(&self.tables).partition_token(recipe, item);
+        Op::Recipe(call.with_partition_token(token_of))
+    }
+
     /// Unregisters the callbacks of a completed operation. Returns the operation's reply callback
     /// without invoking it.
     fn complete(&self, ticket: u64, error: Option<i32>) -> Option<Completion> {
@@ -470,6 +477,9 @@ impl Client {
     fn deliver_recipe_event(&self, recipe: u64, event: &RecipeEvent) -> Result<(), Failure> {
         let is_last = event.kind == RecipeEventKind::Ended;
         let listener = lock(&self.tables).listener(recipe, is_last);
+        if event.kind == RecipeEventKind::PartitionGained && listener.is_some() {
+            lock(&self.tables).record_gain(recipe, &event.item, event.token);
+        }
 
         let is_revocation = event.kind == RecipeEventKind::Revoked;
         // A callback can poll another client, so save the state of the outer callback.
@@ -604,7 +614,7 @@ pub(crate) fn submit<T: Into<Op>>(
     guard(|| {
         let client = registry::get::<Client>(client)?;
         let op = op(client.glue.max_request_bytes())?.into().with_late_as_error();
-        let op = op.with_watcher(armed.watcher_id());
+        let op = client.bind_to_ownership(op).with_watcher(armed.watcher_id());
         let ticket = client.register(Some(completion), armed)?;
         // Requests from callbacks are batched until `deliver` or `flush_batches` flushes them.
         let submitted = if client.is_in_callback() {
@@ -647,7 +657,7 @@ pub(crate) fn call<T: Into<Op>>(
     let result = catch_panic(|| {
         let client = registry::get::<Client>(client)?;
         let op = op(client.glue.max_request_bytes())?.into().with_late_as_error();
-        let op = op.with_watcher(armed.watcher_id());
+        let op = client.bind_to_ownership(op).with_watcher(armed.watcher_id());
         let removal = armed.removed().map(|removed| (removed, Instant::now()));
         ticket = client.register(None, armed)?;
         let timeout = timeout(timeout_ms);

@@ -338,6 +338,26 @@ impl RecipeCall {
         }
     }
 
+    /// Binds a partition's write or release to one ownership, and leaves any other call unchanged.
+    /// `token_of` receives the partitioner's handle and the item, and returns the claim's token.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_partition_token(mut self, token_of: impl FnOnce(u64, &str) -> Option<i64>) -> Self {
+        let name = match self.operation.name {
+            "partitioner_write" => "partitioner_write_claim",
+            "partitioner_release" => "partitioner_release_claim",
+            _ => return self,
+        };
+        if let [Argument::Number(partitioner), Argument::Text(item), ..] = &self.arguments[..]
+            && let Some(token) = token_of(partitioner.cast_unsigned(), item)
+            && let Some((_, operation)) = API.recipe(name)
+        {
+            self.operation = operation;
+            self.arguments.push(token.into());
+        }
+        self
+    }
+
     /// Moves the argument called `name` out of the call. Returns [`Argument::Absent`] if the
     /// operation has no such argument, or if it has already been taken.
     fn take(&mut self, name: &str) -> Argument {

@@ -27,8 +27,14 @@ const START: argument.Names<PartitionerOptions> = { id: 1, items: 1, capacity: 1
  * is told about an `item`: `partition_gained`, begin, with the fencing `token`;
  * `partition_revoked`, come to an end with it, then `release` it; `partition_lost`, stop at once.
  * When its session ends it has lost all items, and goes on in the next one.
+ *
+ * `write` and `release` apply to the ownership of the item's last `partition_gained` that the
+ * stream has returned, or to the current ownership if there was none.
  */
 export class Partitioner extends Followed {
+  /** The token of each item's last gain that the application has read. */
+  readonly #tokens = new Map<string, bigint>();
+
   /** Use `Partitioner.start`. */
   private constructor(inbox: Inbox, value: NativeValue) {
     super(inbox, value, "partitioner_close");
@@ -54,8 +60,12 @@ export class Partitioner extends Followed {
     return inbox.recipe("partitioner_start", args, decode, options, START);
   }
 
-  override next(): Promise<IteratorResult<PartitionEvent>> {
-    return super.next() as Promise<IteratorResult<PartitionEvent>>;
+  override async next(): Promise<IteratorResult<PartitionEvent>> {
+    const result = (await super.next()) as IteratorResult<PartitionEvent>;
+    if (!result.done && result.value.kind === "partition_gained") {
+      this.#tokens.set(result.value.item, result.value.token);
+    }
+    return result;
   }
 
   /** The items that this member has; asks no server. */
@@ -63,10 +73,12 @@ export class Partitioner extends Followed {
     return this.inbox.recipe("partitioner_held", () => [this.recipe], record.partitions);
   }
 
-  /** Gives an item up, so that another may have it. */
+  /** Gives an item up, so that another may have it. Does nothing if the ownership has ended. */
   release(item: string): Promise<void> {
-    const args = (): unknown[] => [this.recipe, argument.text("item", item)];
-    return this.inbox.recipe("partitioner_release", args, record.done);
+    const token = this.#tokens.get(item);
+    const args = (): unknown[] => [this.recipe, argument.text("item", item), token];
+    const operation = token === undefined ? "partitioner_release" : "partitioner_release_claim";
+    return this.inbox.recipe(operation, args, record.done);
   }
 
   /**
@@ -74,7 +86,9 @@ export class Partitioner extends Followed {
    * rejects with CLAIM_LOST.
    */
   write(item: string, ops: readonly MultiOp[]): Promise<MultiResult[]> {
-    const args = (): unknown[] => [this.recipe, argument.text("item", item), multiOps(ops)];
-    return this.inbox.recipe("partitioner_write", args, record.multi);
+    const token = this.#tokens.get(item);
+    const args = (): unknown[] => [this.recipe, argument.text("item", item), multiOps(ops), token];
+    const operation = token === undefined ? "partitioner_write" : "partitioner_write_claim";
+    return this.inbox.recipe(operation, args, record.multi);
   }
 }

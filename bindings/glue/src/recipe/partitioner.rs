@@ -1,6 +1,7 @@
 //! Operations on the partitioner, which distributes items among the live members of a group.
 
 use pinfold_client as core;
+use pinfold_recipes::internal::{release_partition, write_partition};
 use pinfold_recipes::{PartitionEvent, Partitioner};
 
 use super::running::Recipe;
@@ -52,10 +53,17 @@ impl Recipes {
         if verb == "close" {
             return self.stop::<Partitioner>(recipe).await;
         }
-        if verb == "write" {
+
+        // We read events ahead of the application, so only the binding knows which it has received.
+        let has_token = matches!(verb, "write_claim" | "release_claim");
+        let token = has_token.then(|| call.number("token")).transpose()?;
+
+        if matches!(verb, "write" | "write_claim") {
             let item = call.text("item")?;
             let ops = call.multi_ops("ops")?;
-            let write = async |partitioner: &Partitioner| partitioner.write(&item, ops).await;
+            let write = async |partitioner: &Partitioner| {
+                write_partition(partitioner, &item, token, ops).await
+            };
             return Ok(Value::Multi(
                 self.find::<Partitioner>(recipe)?.write(recipe, write).await??,
             ));
@@ -68,8 +76,8 @@ impl Recipes {
                 };
                 Ok(Value::Records(partitioner.held().into_iter().map(record).collect()))
             }
-            "release" => {
-                partitioner.release(&call.text("item")?).await?;
+            "release" | "release_claim" => {
+                release_partition(&partitioner, &call.text("item")?, token).await?;
                 Ok(Value::Done)
             }
             _ => Err(not_implemented(&call)),

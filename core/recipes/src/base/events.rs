@@ -70,9 +70,9 @@ impl<T> EventQueue<T> {
 
     /// Removes the next event without waiting. Returns `Some(None)` if the queue is empty and
     /// closed, and `None` if it is empty but still open.
-    fn try_next(&self) -> Option<Option<T>> {
+    fn try_next(&self, inspect: impl Fn(&T)) -> Option<Option<T>> {
         let mut state = self.state();
-        let item = state.queue.pop_front();
+        let item = state.queue.pop_front().inspect(inspect);
         state.has_evicted = false;
         if item.is_none() && !state.is_closed {
             return None;
@@ -88,9 +88,15 @@ impl<T> EventQueue<T> {
     /// Waits for the next event. This method is cancel safe, and several tasks may call it
     /// concurrently.
     pub(crate) async fn next(&self) -> Option<T> {
+        self.next_inspected(|_| {}).await
+    }
+
+    /// Like [`EventQueue::next`], but first passes the event to `inspect`. That function runs under
+    /// the queue's lock, so it sees the events in order even if several tasks read them.
+    pub(crate) async fn next_inspected(&self, inspect: impl Fn(&T) + Copy) -> Option<T> {
         loop {
             let notify = self.notify.notified();
-            if let Some(outcome) = self.try_next() {
+            if let Some(outcome) = self.try_next(inspect) {
                 return outcome;
             }
             notify.await;

@@ -78,6 +78,11 @@ pub enum PartitionEvent {
 /// and rejoins in a new session. It stops when the client is closed or another client deletes its
 /// member znode.
 ///
+/// [`Partitioner::write`] and [`Partitioner::release`] act on the ownership of the item's last
+/// [`PartitionEvent::Gained`] that [`Partitioner::next`] has returned by their first poll, or on
+/// the current ownership if there was none. Stop the work on a lost item before you read further
+/// events.
+///
 /// ```no_run
 /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
 /// use pinfold_recipes::{PartitionEvent, Partitioner};
@@ -98,6 +103,9 @@ pub enum PartitionEvent {
 #[must_use = "dropping the partitioner releases its items"]
 pub struct Partitioner {
     events: Arc<EventQueue<PartitionEvent>>,
+    /// The token of the last gain that the application has read, by item. That is also the highest
+    /// token, unless the servers have lost their data.
+    received_tokens: Mutex<BTreeMap<String, i64>>,
     owned: Arc<OwnedItems>,
     released: mpsc::UnboundedSender<String>,
     stop: watch::Sender<bool>,
@@ -108,9 +116,9 @@ pub struct Partitioner {
 #[derive(Debug, Default)]
 struct OwnedItems {
     entries: Mutex<BTreeMap<String, OwnedItem>>,
-    /// The items that were lost after they had been revoked, and whose release is still to come.
-    /// This lock is only taken while `entries` is locked.
-    unreleased: Mutex<BTreeSet<String>>,
+    /// The items that were lost after they had been revoked, and whose release is still to come,
+    /// each with the token of the lost claim. This lock is only taken while `entries` is locked.
+    unreleased: Mutex<BTreeMap<String, i64>>,
 }
 
 #[derive(Debug)]
@@ -120,20 +128,36 @@ struct OwnedItem {
     revoked: bool,
 }
 
+impl OwnedItem {
+    /// Returns `true` if this is the claim with `token`. `None` matches any claim.
+    fn matches(&self, token: Option<i64>) -> bool {
+        token.is_none_or(|token| token == self.hold.token())
+    }
+}
+
 impl OwnedItems {
     fn entries(&self) -> MutexGuard<'_, BTreeMap<String, OwnedItem>> {
         lock(&self.entries)
     }
 
-    fn unreleased(&self) -> MutexGuard<'_, BTreeSet<String>> {
+    fn unreleased(&self) -> MutexGuard<'_, BTreeMap<String, i64>> {
         lock(&self.unreleased)
     }
 
     /// Removes an item that the application releases. Returns `None` if the release belongs to an
     /// earlier claim, or if the item is not owned.
-    fn take_released(&self, item: &str) -> Option<OwnedItem> {
+    fn take_released(&self, item: &str, token: Option<i64>) -> Option<OwnedItem> {
         let mut entries = self.entries();
-        let is_late = self.unreleased().remove(item) && !entries.get(item)?.revoked;
+        let mut unreleased = self.unreleased();
+        let Some(entry) = entries.get(item).filter(|entry| entry.matches(token)) else {
+            // The release of an even earlier claim is not the one that is still to come.
+            if unreleased.get(item).is_some_and(|lost| token.is_none_or(|token| token >= *lost)) {
+                unreleased.remove(item);
+            }
+            return None;
+        };
+
+        let is_late = unreleased.remove(item).is_some() && !entry.revoked;
         if is_late { None } else { entries.remove(item) }
     }
 
@@ -142,7 +166,7 @@ impl OwnedItems {
         let mut entries = self.entries();
         let entry = entries.get(item).filter(|entry| entry.hold.token() == token)?;
         if entry.revoked {
-            self.unreleased().insert(item.to_owned());
+            self.unreleased().insert(item.to_owned(), token);
         }
         entries.remove(item)
     }
@@ -207,13 +231,22 @@ impl Partitioner {
             losses: FuturesUnordered::new(),
         };
         let task = Some(tokio::spawn(partition_loop.run(membership, inbox, stopped)));
-        Ok(Partitioner { events, owned, released, stop, task })
+        Ok(Partitioner { events, received_tokens: Mutex::default(), owned, released, stop, task })
     }
 
     /// Waits for the next event. Returns `None` once the partitioner has stopped and all events
     /// have been read. [`Partitioner::close`] then returns the cause. This method is cancel safe.
     pub async fn next(&self) -> Option<PartitionEvent> {
-        self.events.next().await
+        let record_gain = |event: &PartitionEvent| {
+            if let PartitionEvent::Gained { item, token } = event {
+                lock(&self.received_tokens).insert(item.clone(), *token);
+            }
+        };
+        self.events.next_inspected(record_gain).await
+    }
+
+    fn received_token(&self, item: &str) -> Option<i64> {
+        lock(&self.received_tokens).get(item).copied()
     }
 
     /// Returns the items that this member owns, each with its fencing token.
@@ -226,7 +259,8 @@ impl Partitioner {
     /// Releases an item, so that another member can claim it.
     ///
     /// Call this after [`PartitionEvent::Revoked`]. If the item still belongs to this member's
-    /// share, it is claimed again. The call does nothing if this member does not own the item.
+    /// share, it is claimed again. The call does nothing if this member does not own the item, or
+    /// owns it again and [`Partitioner::next`] has yet to report that.
     ///
     /// A revoked item can be lost and gained again before the application has finished with it. The
     /// release that follows then does nothing, unless the item has also been revoked again.
@@ -237,33 +271,17 @@ impl Partitioner {
     /// # Errors
     /// Returns an error if the server rejects the release.
     pub async fn release(&self, item: &str) -> Result<(), Error> {
-        let Some(entry) = self.owned.take_released(item) else { return Ok(()) };
-        // The send fails only if the background task has already stopped.
-        let _ = self.released.send(item.to_owned());
-        let client = entry.hold.client.clone();
-        let released = tokio::select! {
-            biased;
-            released = entry.hold.release_shared_claim() => released,
-            _ = wait_for_session_lapse(&client) => Ok(()),
-        };
-        match released {
-            Err(error) if classify(&error) == ErrorClass::Rejected => Err(error),
-            // The end of the session also releases the item.
-            _ => Ok(()),
-        }
+        release_partition(self, item, self.received_token(item)).await
     }
 
     /// Applies `ops` atomically, provided that this member owns the item. See [`Hold::write`] for
     /// details.
     ///
     /// # Errors
-    /// Returns the same errors as [`Hold::write`].
+    /// Returns `CLAIM_LOST` if this member does not own the item, or owns it again and
+    /// [`Partitioner::next`] has yet to report that. Also returns the errors of [`Hold::write`].
     pub async fn write(&self, item: &str, ops: Vec<MultiOp>) -> Result<Vec<MultiResult>, Error> {
-        let hold = self.owned.entries().get(item).map(|entry| Arc::clone(&entry.hold));
-        match hold {
-            Some(hold) => hold.write(ops).await,
-            None => Err(claim_lost(item, "this member does not own the item")),
-        }
+        write_partition(self, item, self.received_token(item), ops).await
     }
 
     /// Releases all items and leaves the group. Stop working on the items first, because other
@@ -285,6 +303,49 @@ impl Drop for Partitioner {
     fn drop(&mut self) {
         self.stop.send_replace(true);
     }
+}
+
+/// Works like [`Partitioner::release`] for the claim with `token`, or the current claim for `None`.
+///
+/// # Errors
+/// Returns an error if the server rejects the release.
+pub async fn release_partition(
+    partitioner: &Partitioner,
+    item: &str,
+    token: Option<i64>,
+) -> Result<(), Error> {
+    let Some(entry) = partitioner.owned.take_released(item, token) else { return Ok(()) };
+    // The send fails only if the background task has already stopped.
+    let _ = partitioner.released.send(item.to_owned());
+    let client = entry.hold.client.clone();
+    let released = tokio::select! {
+        biased;
+        released = entry.hold.release_shared_claim() => released,
+        _ = wait_for_session_lapse(&client) => Ok(()),
+    };
+    match released {
+        Err(error) if classify(&error) == ErrorClass::Rejected => Err(error),
+        // The end of the session also releases the item.
+        _ => Ok(()),
+    }
+}
+
+/// Works like [`Partitioner::write`] for the claim with `token`, or the current claim for `None`.
+///
+/// # Errors
+/// Returns `CLAIM_LOST` if that claim has ended, and the errors of [`Hold::write`].
+pub async fn write_partition(
+    partitioner: &Partitioner,
+    item: &str,
+    token: Option<i64>,
+    ops: Vec<MultiOp>,
+) -> Result<Vec<MultiResult>, Error> {
+    let hold = match partitioner.owned.entries().get(item) {
+        Some(entry) if entry.matches(token) => Arc::clone(&entry.hold),
+        Some(_) => return Err(claim_lost(item, "the write belongs to an earlier ownership")),
+        None => return Err(claim_lost(item, "this member does not own the item")),
+    };
+    hold.write(ops).await
 }
 
 /// The result of claiming an item.

@@ -12,6 +12,7 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
     match recipe {
         "cache" => CACHE,
         "election" => ELECTION,
+        "partitioner" => super::partitioner::HOST_OPERATIONS,
         "schedule" => SCHEDULE,
         "task_queue" => TASK_QUEUE,
         "worker" => WORKER,

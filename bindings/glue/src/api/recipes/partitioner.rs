@@ -3,6 +3,8 @@
 use super::{Arg, Default, Kind, Operation, PATH, RECIPE, arg, opt};
 
 const ITEM: Arg = arg("item", Kind::Text, "The name of the item.");
+const OPS: Arg = arg("ops", Kind::MultiOps, "The operations to apply, in order.");
+const TOKEN: Arg = arg("token", Kind::I64, "The token of the ownership that the call belongs to.");
 
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
@@ -42,7 +44,10 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "partitioner_release",
         doc: "Releases an item. Once the call completes, another member can acquire the item. If \
-              the item is still part of this member's share, this member acquires it again.",
+              the item is still part of this member's share, this member acquires it again. The \
+              call applies to the ownership of the item's last `partition_gained` event that the \
+              application has received, or to the current one if there was none. It does nothing \
+              if that ownership has ended.",
         args: &[RECIPE, ITEM],
         result: "done",
         errors: &["INVALID_HANDLE"],
@@ -50,8 +55,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "partitioner_write",
         doc: "Applies a list of operations atomically, but only if this member still owns the \
-              item. The ownership check is part of the same multi.",
-        args: &[RECIPE, ITEM, arg("ops", Kind::MultiOps, "The operations to apply, in order.")],
+              item. The ownership check is part of the same multi. The call applies to the \
+              ownership of the item's last `partition_gained` event that the application has \
+              received, or to the current one if there was none. It fails with `CLAIM_LOST` if \
+              that ownership has ended, even if this member owns the item again.",
+        args: &[RECIPE, ITEM, OPS],
         result: "multi_results",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     },
@@ -62,5 +70,23 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[RECIPE],
         result: "done",
         errors: &["INVALID_HANDLE"],
+    },
+];
+
+/// The private operations with which a binding names the ownership that a call belongs to.
+pub(super) static HOST_OPERATIONS: &[Operation] = &[
+    Operation {
+        name: "partitioner_release_claim",
+        doc: "Works like `partitioner_release`, for one ownership of the item.",
+        args: &[RECIPE, ITEM, TOKEN],
+        result: "done",
+        errors: &["INVALID_HANDLE"],
+    },
+    Operation {
+        name: "partitioner_write_claim",
+        doc: "Works like `partitioner_write`, for one ownership of the item.",
+        args: &[RECIPE, ITEM, OPS, TOKEN],
+        result: "multi_results",
+        errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     },
 ];

@@ -1,19 +1,26 @@
 package pinfold
 
 import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.flow.map
 import pinfold.internal.EventBroadcaster
 import pinfold.internal.LossListener
 import pinfold.internal.Session
+import pinfold.internal.each
 import pinfold.internal.eventFlow
 import pinfold.internal.groupJoin
 import pinfold.internal.groupMembers
 import pinfold.internal.groupUpdate
 import pinfold.internal.groupWatch
+import pinfold.internal.multiResultOf
 import pinfold.internal.partitionerHeld
 import pinfold.internal.partitionerRelease
 import pinfold.internal.partitionerStart
 import pinfold.internal.partitionerWrite
 import pinfold.internal.stop
+import pinfold.internal.value
+import pinfold.internal.values
+import java.util.concurrent.ConcurrentHashMap
+import java.util.concurrent.atomic.AtomicLong
 import kotlin.time.Duration
 
 /** A change to the membership of a [Group]. */
@@ -82,7 +89,7 @@ public class Group(
      * event whenever a member joins, changes its data or leaves. No change is missed.
      */
     public fun watch(): Flow<MemberEvent> =
-        session.eventFlow("group_ignore", { groupWatch(it, path) }, ::memberEvent)
+        session.eventFlow("group_ignore", { groupWatch(it, path) }, convert = ::memberEvent)
 
     private fun memberEvent(event: RecipeEvent): MemberEvent? {
         val member = Member(event.worker, event.payload, event.attempt, event.token)
@@ -142,8 +149,17 @@ public sealed interface PartitionEvent {
 public class Partitioner private constructor(
     private val session: Session,
     private val handle: Long,
-    private val broadcaster: EventBroadcaster<PartitionEvent>,
+    private val broadcaster: EventBroadcaster<NumberedEvent>,
 ) {
+    /** An event and its position among the events of this partitioner. */
+    private class NumberedEvent(
+        val number: Long,
+        val event: PartitionEvent,
+    )
+
+    /** The latest gain of each item that any collector has received. */
+    private val gains = ConcurrentHashMap<String, NumberedEvent>()
+
     /**
      * A hot flow that reports when this member gains an item, must release an item or loses an
      * item.
@@ -151,27 +167,52 @@ public class Partitioner private constructor(
      * The first collector receives every event since the start, and a later one begins with the 64
      * most recent. The flow throws the error that ends the recipe, or [NoWatcherException] if its
      * uncollected events reach [unreadEventLimit][ClientOptions.unreadEventLimit].
+     *
+     * [write] and [release] apply to the ownership of the item's latest [PartitionEvent.Gained]
+     * that any collector has received, or to the current ownership if there was none.
      */
-    public val events: Flow<PartitionEvent> = broadcaster.events
+    public val events: Flow<PartitionEvent> = broadcaster.events.map(::receive)
+
+    private fun receive(numbered: NumberedEvent): PartitionEvent {
+        if (numbered.event is PartitionEvent.Gained) {
+            // A later collector replays old gains, which must not replace newer ones.
+            gains.merge(numbered.event.item, numbered) { old, new ->
+                if (new.number > old.number) new else old
+            }
+        }
+        return numbered.event
+    }
+
+    /** Returns the token of the latest gain of [item] that any collector has received. */
+    private fun tokenOf(item: String): Long? = (gains[item]?.event as? PartitionEvent.Gained)?.token
 
     /** Returns the items that this member currently owns. Does not contact a server. */
     public suspend fun held(): List<Partition> = session.partitionerHeld(handle)
 
     /**
      * Releases [item] so that another member can acquire it. Note that if the item is still
-     * assigned to this member, this member acquires the item again.
+     * assigned to this member, this member acquires the item again. Does nothing if the ownership
+     * that [events] last reported has ended.
      */
-    public suspend fun release(item: String): Unit = session.partitionerRelease(handle, item)
+    public suspend fun release(item: String) {
+        val token = tokenOf(item) ?: return session.partitionerRelease(handle, item)
+        session.call("partitioner_release_claim", value(handle), value(item), value(token))
+    }
 
     /**
      * Applies [ops] atomically, but only if this member still owns [item].
      *
-     * @throws ClaimLostException if this member does not own the item.
+     * @throws ClaimLostException if this member does not own the item, or owns it again and
+     *   [events] has yet to report that.
      */
     public suspend fun write(
         item: String,
         ops: List<MultiOp>,
-    ): List<MultiResult> = session.partitionerWrite(handle, item, ops)
+    ): List<MultiResult> {
+        val token = tokenOf(item) ?: return session.partitionerWrite(handle, item, ops)
+        val arguments = arrayOf(value(handle), value(item), values(ops) { value(it) }, value(token))
+        return session.call("partitioner_write_claim", *arguments).each(::multiResultOf)
+    }
 
     /**
      * Releases all items and leaves the group. Finish all work on the items before calling this
@@ -196,8 +237,11 @@ public class Partitioner private constructor(
             items: List<String>,
             capacity: Int = 1,
         ): Partitioner {
-            val broadcaster =
-                EventBroadcaster(client.session, "partitioner_close", ::partitionEvent)
+            val count = AtomicLong()
+            val convert = { event: RecipeEvent ->
+                partitionEvent(event)?.let { NumberedEvent(count.incrementAndGet(), it) }
+            }
+            val broadcaster = EventBroadcaster(client.session, "partitioner_close", convert)
             val session = client.session
             val handle = session.partitionerStart(broadcaster, path, id, items, capacity)
             return Partitioner(session, handle, broadcaster)
