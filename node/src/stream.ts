@@ -12,6 +12,7 @@ export class EventStream<T> implements AsyncIterableIterator<T> {
   #error: unknown;
   readonly #close: () => Promise<void>;
   #backlog: Backlog | undefined;
+  #keepsLatest = false;
 
   /** @internal */
   constructor(close: () => Promise<void> = () => Promise.resolve()) {
@@ -23,11 +24,17 @@ export class EventStream<T> implements AsyncIterableIterator<T> {
     this.#backlog = backlog;
   }
 
+  /** @internal Makes each event replace the unread one. */
+  keepLatest(): void {
+    this.#keepsLatest = true;
+  }
+
   /** @internal */
   push(event: T): void {
     if (this.#ended) return;
     const next = this.#waiting.shift();
     if (next) next.resolve({ done: false, value: event });
+    else if (this.#keepsLatest) this.#arrived = [event];
     else if (this.#backlog?.admit(event) ?? true) this.#arrived.push(event);
   }
 

@@ -5,7 +5,8 @@
 //! Blocking calls bypass the queue and receive their completion in a `Slot`.
 //!
 //! A *loss* is the exception to the order. It tells the application to stop working on a resource,
-//! so it overtakes every other item. The earlier items of the same recipe move ahead with it.
+//! so it overtakes every other item. The earlier items of the same recipe move ahead with it. A
+//! change of leader takes the place of its observer's undelivered one.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -84,6 +85,12 @@ impl Queue {
         self.items.iter().take(max).take_while(|item| predicate(item)).count()
     }
 
+    /// Returns the queued item that `item` makes obsolete, if any.
+    fn superseded_by(&mut self, item: &Item) -> Option<&mut Item> {
+        let observer = leader_observer(item)?;
+        self.items.iter_mut().rfind(|queued| leader_observer(queued) == Some(observer))
+    }
+
     /// Moves new losses to the front, after the losses that are already there.
     fn promote_losses(&mut self) {
         if !self.lost_recipes.is_empty() {
@@ -91,6 +98,12 @@ impl Queue {
             self.urgent += promote(rest, &std::mem::take(&mut self.lost_recipes));
         }
     }
+}
+
+/// Returns the handle of the observer if `item` reports a change of leader.
+fn leader_observer(item: &Item) -> Option<u64> {
+    let Item::Recipe { recipe, event } = item else { return None };
+    (event.kind == RecipeEventKind::LeaderChanged).then_some(*recipe)
 }
 
 fn is_task(item: &Item) -> bool {
@@ -153,7 +166,15 @@ impl Inbox {
         if let Some((unread, weight)) = self.counter_and_weight(&item) {
             unread.fetch_add(weight, Ordering::Relaxed);
         }
-        queue.items.push_back(item);
+        match queue.superseded_by(&item) {
+            Some(earlier) => {
+                if let Some((unread, weight)) = self.counter_and_weight(earlier) {
+                    unread.fetch_sub(weight, Ordering::Relaxed);
+                }
+                *earlier = item;
+            }
+            None => queue.items.push_back(item),
+        }
         // Threads in `wait_closed` need this notification even if the binding was already woken.
         if queue.closed {
             self.filled.notify_all();

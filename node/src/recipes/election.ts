@@ -213,8 +213,8 @@ export class LeaderElection {
   /** Calls `listener` with the leader and each later one. See `watchData` for how it is called. */
   observe(listener: (leader: Leader) => unknown, options?: ListenerOptions): Promise<StateWatch>;
   /**
-   * Who leads, now and after each change; the token is 0 while nobody does. Changes that follow
-   * each other fast may be skipped, the latest never is.
+   * Who leads, now and after each change; the token is 0 while nobody does. A slow reader skips to
+   * the latest leader.
    */
   observe(): Promise<EventStream<Leader>>;
   observe(
@@ -231,7 +231,8 @@ export class LeaderElection {
       );
     }
     const leader = ({ payload, token }: RecipeEvent): Leader => jsonable({ data: payload, token });
-    return follow(this.#inbox, "election_observe", "election_ignore", () => this.#place(), leader);
+    const args = (): unknown[] => this.#place();
+    return follow(this.#inbox, "election_observe", "election_ignore", args, leader, "latest");
   }
 
   readonly #won = (value: NativeValue): Leadership => {

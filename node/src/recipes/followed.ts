@@ -14,11 +14,13 @@ export function follow<T>(
   stop: string,
   args: () => unknown[],
   convert: (event: RecipeEvent) => T,
+  unread: "all" | "latest" = "all",
 ): Promise<EventStream<T>> {
   return inbox.recipe(start, args, (value) => {
     const recipe = value[1] as number;
     const events = new EventStream<T>(() => end(inbox, recipe, stop));
-    events.bound(new Backlog(inbox.unreadEventLimit, (error) => events.end(error)));
+    if (unread === "latest") events.keepLatest();
+    else events.bound(new Backlog(inbox.unreadEventLimit, (error) => events.end(error)));
     inbox.attach(recipe, sink(events, convert));
     return events;
   });

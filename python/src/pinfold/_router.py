@@ -88,7 +88,7 @@ class _Follower:
         self.events: deque[tuple[Any, ...]] = deque()
 
     def __call__(self) -> None:
-        """Delivers the oldest event, unless :meth:`Router.report_losses` has delivered them all."""
+        """Delivers the oldest event, unless all have been delivered early or skipped."""
         if self.events:
             value = self.events.popleft()
             # The last event of a recipe that has failed is followed by the exception.
@@ -291,6 +291,9 @@ class Router:
         if follower := self._recipes.get(number):
             if value[0] == RecipeEventKind.ENDED:
                 self._recipes.pop(number, None)
+            elif value[0] == RecipeEventKind.LEADER_CHANGED:
+                # An observer only needs the latest leader.
+                follower.events.clear()
             follower.events.append(value)
         return follower
 

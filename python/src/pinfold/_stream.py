@@ -38,6 +38,7 @@ class Stream(Generic[T]):
 
     _on_taken: Callable[[], None] | None = None
     _backlog: Backlog | None = None
+    _skips_to_latest = False
 
     def __init__(
         self, take: Callable[[queue.SimpleQueue[Any], float | None], Any] = take_item
@@ -73,12 +74,28 @@ class Stream(Generic[T]):
             if event.error is not None:
                 raise event.error
             return None
+        if self._skips_to_latest:
+            event = self._take_latest(event)
         if self._on_taken is not None:
             self._on_taken()
         if self._backlog is not None:
             self._backlog.mark_read(event)
         taken: T = event
         return taken
+
+    def _take_latest(self, event: T) -> T:
+        """Returns the last waiting event and discards the others, or ``event`` if none waits."""
+        while True:
+            try:
+                later = self._queue.get_nowait()
+            except queue.Empty:
+                return event
+            if isinstance(later, _End):
+                self._queue.put(later)
+                return event
+            if self._backlog is not None:
+                self._backlog.mark_read(event)
+            event = later
 
     def __iter__(self) -> Stream[T]:
         return self
@@ -95,6 +112,7 @@ class AsyncStream(Generic[T]):
 
     _on_taken: Callable[[], None] | None = None
     _backlog: Backlog | None = None
+    _skips_to_latest = False
 
     def __init__(self, guard: Callable[[], object] | None = None) -> None:
         """``guard`` sees to it that events come to the loop that waits for them."""
@@ -106,6 +124,10 @@ class AsyncStream(Generic[T]):
 
     def put(self, event: T) -> None:
         """Adds an event."""
+        if self._skips_to_latest and self._events:
+            skipped = self._events.pop()
+            if self._backlog is not None:
+                self._backlog.mark_read(skipped)
         if self._backlog is None or self._backlog.admit(event):
             self._events.append(event)
             self._wake()

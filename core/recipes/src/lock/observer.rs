@@ -1,11 +1,12 @@
 //! A stream that reports changes of leader in an election.
 
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::task::{Context, Poll, ready};
 
 use futures::Stream;
 use pinfold_client::{AddWatchMode, Error, ErrorCode, EventKind, WatchEvent};
+use pinfold_system::internal::lock;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 
@@ -15,15 +16,20 @@ use crate::base::znode::poll_stat;
 use crate::lock::election::{Leader, read_leader};
 use crate::lock::lock_queue::LockQueue;
 
+/// The latest state of the election, unless it has been read.
+type Unread = Arc<Mutex<Option<Option<Leader>>>>;
+
 /// A stream of the successive leaders of an election. An item is `None` while the election has no
 /// leader.
 ///
 /// The observer survives session expiry. It stops when the client is closed or the server rejects a
-/// request, which [`Observer::error`] reports. If the leader changes rapidly, intermediate leaders
-/// may be skipped, but the latest leader is always reported.
+/// request, which [`Observer::error`] reports. It keeps only the latest unread leader, so a slow
+/// reader skips the earlier ones.
 #[derive(Debug)]
 pub struct Observer {
-    leaders: mpsc::Receiver<Option<Leader>>,
+    unread: Unread,
+    /// Receives a message after each change of `unread`, and closes when the task ends.
+    changes: mpsc::Receiver<()>,
     renewed: Arc<Notify>,
     error: Arc<OnceLock<Error>>,
     task: JoinHandle<()>,
@@ -33,7 +39,12 @@ impl Observer {
     /// Waits for the next change of leader. The first call returns the current leader. This method
     /// is cancel safe.
     pub async fn next(&mut self) -> Option<Option<Leader>> {
-        self.leaders.recv().await
+        loop {
+            self.changes.recv().await?;
+            if let Some(leader) = lock(&self.unread).take() {
+                return Some(leader);
+            }
+        }
     }
 
     /// Returns the error that stopped the observer, or `None` while it is running.
@@ -53,7 +64,12 @@ impl Stream for Observer {
     type Item = Option<Leader>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.leaders.poll_recv(cx)
+        while ready!(self.changes.poll_recv(cx)).is_some() {
+            if let Some(leader) = lock(&self.unread).take() {
+                return Poll::Ready(Some(leader));
+            }
+        }
+        Poll::Ready(None)
     }
 }
 
@@ -64,7 +80,9 @@ impl Drop for Observer {
 }
 
 pub(crate) fn observe(mut queue: LockQueue) -> Observer {
-    let (sender, leaders) = mpsc::channel(16);
+    let (sender, changes) = mpsc::channel(1);
+    let unread = Unread::default();
+    let latest = unread.clone();
     let renewed = Arc::new(Notify::new());
     let next_session = renewed.clone();
     let error = Arc::new(OnceLock::new());
@@ -72,7 +90,7 @@ pub(crate) fn observe(mut queue: LockQueue) -> Observer {
     let task = tokio::spawn(async move {
         let mut backoff = Backoff::new();
         let mut last_sent = None;
-        while let Err(error) = watch_leader(&queue, &sender, &mut last_sent).await {
+        while let Err(error) = watch_leader(&queue, &latest, &sender, &mut last_sent).await {
             match backoff.retry_across_sessions(&mut queue.client, error).await {
                 Ok(true) => next_session.notify_one(),
                 Ok(false) => {}
@@ -83,14 +101,15 @@ pub(crate) fn observe(mut queue: LockQueue) -> Observer {
             }
         }
     });
-    Observer { leaders, renewed, error, task }
+    Observer { unread, changes, renewed, error, task }
 }
 
-/// Sends changes of leader to `sender` until the session ends or a request fails. `last_sent` is
-/// the most recently sent value.
+/// Stores each leader in `unread` and notifies `sender`, until the session ends or a request fails.
+/// `last_sent` is the most recently stored value.
 async fn watch_leader(
     queue: &LockQueue,
-    sender: &mpsc::Sender<Option<Leader>>,
+    unread: &Unread,
+    sender: &mpsc::Sender<()>,
     last_sent: &mut Option<Option<Leader>>,
 ) -> Result<(), Error> {
     let LockQueue { client, path, .. } = queue;
@@ -103,9 +122,9 @@ async fn watch_leader(
         match read_leader(queue).await {
             Ok(leader) => {
                 if last_sent.as_ref() != Some(&leader) {
-                    if sender.send(leader.clone()).await.is_err() {
-                        return Ok(());
-                    }
+                    *lock(unread) = Some(leader.clone());
+                    // This fails if the reader has already been notified, or has been dropped.
+                    let _ = sender.try_send(());
                     *last_sent = Some(leader);
                 }
             }

@@ -22,6 +22,7 @@ from .._vocabulary import (
     Leader,
     NoNodeError,
     RecipeEvent,
+    RecipeEventKind,
     SessionExpiredError,
 )
 from ..errors import Error
@@ -152,6 +153,8 @@ class LeaderElection(ScopeFactory):
         self, callback: Callable[[Leader], object] | None = None, *, on_error: OnError = None
     ) -> Any:
         """Returns an iterator that yields the current :class:`Leader` and each later leader.
+
+        A slow reader skips to the latest leader.
 
         While there is no leader, the iterator yields a :class:`Leader` with token 0 and empty data.
         The iterator ends when :meth:`Observer.close` is called or the client is closed.
@@ -355,6 +358,16 @@ class Observer(Followed):
     _stop_op = "election_ignore"
     _given_by = "LeaderElection(client, path).observe()"
     _called = "observer"
+
+    def _begin(self) -> None:
+        super()._begin()
+        self._skips_to_latest = True
+
+    def _on_event(self, event: RecipeEvent) -> None:
+        if self._listener is not None and event.kind is RecipeEventKind.LEADER_CHANGED:
+            self._listener.call_latest((self._item(event),))
+        else:
+            super()._on_event(event)
 
     def _item(self, event: RecipeEvent) -> Leader:
         return Leader(event.data, event.token)

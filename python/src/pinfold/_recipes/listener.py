@@ -60,6 +60,12 @@ class Listener:
         """Calls the callback after the earlier calls, and ``then`` when it has finished."""
         self._add(partial(self._callback, *arguments), then)
 
+    def call_latest(self, arguments: tuple[Any, ...]) -> None:
+        """Calls the callback after the running call, in place of any call that waits."""
+        while len(self._calls) > 1:
+            self._calls.pop()
+        self.call(arguments, lambda: None)
+
     def fail(self, error: Exception) -> None:
         """Reports why the recipe has ended, after the earlier calls. Nothing follows this call."""
         self._add(partial(self._on_error, error), self.close)

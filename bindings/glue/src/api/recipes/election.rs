@@ -79,8 +79,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "election_observe",
         doc: "Starts observing the election. The returned handle emits a `leader_changed` event \
-              for the current leader and for each later change. Rapid changes may be skipped, but \
-              the latest leader is always reported.",
+              for the current leader and for each later change. A change replaces an earlier one \
+              that has not been delivered, so a slow observer skips to the latest leader.",
         args: &[PATH, LAYOUT],
         result: "recipe",
         errors: &[],

@@ -131,14 +131,15 @@ public class LeaderElection(
 
     /**
      * Returns a cold flow that emits the current leader and each later leader. While there is no
-     * leader, the flow emits a value whose token is 0. If leaders change quickly, the flow might
-     * skip some of them, but it always emits the latest one. The flow survives session expiry, and
-     * throws if it cannot read the election.
+     * leader, the flow emits a value whose token is 0. A slow collector skips to the latest leader.
+     * The flow survives session expiry, and throws if it cannot read the election.
      */
     public fun observe(): Flow<Leader> =
-        session.eventFlow("election_ignore", { electionObserve(it, path, layout) }) { event ->
-            Leader(event.payload, event.token)
-        }
+        session.eventFlow(
+            "election_ignore",
+            { electionObserve(it, path, layout) },
+            keepsLatest = true,
+        ) { event -> Leader(event.payload, event.token) }
 
     private object Terms : Running {
         override val stopOperation = "election_end_terms"

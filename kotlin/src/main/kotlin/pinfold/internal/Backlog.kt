@@ -14,11 +14,17 @@ import java.util.concurrent.atomic.AtomicLong
 /** The zxid of the last event of a watch that the native client removed at the limit. */
 private const val OVERFLOW_ZXID = -2L
 
-/** Buffers the uncollected events of one flow, up to `unreadEventLimit`. */
+/**
+ * Buffers the uncollected events of one flow, up to `unreadEventLimit`.
+ *
+ * @param keepsLatest Whether each event replaces the uncollected one.
+ */
 internal class Backlog<T>(
     private val limit: Int,
+    private val keepsLatest: Boolean = false,
 ) {
-    private val channel = Channel<Pair<T, Int>>(Channel.UNLIMITED)
+    private val channel =
+        Channel<Pair<T, Int>>(if (keepsLatest) Channel.CONFLATED else Channel.UNLIMITED)
     private val unread = AtomicLong()
 
     /** The buffered events. After an overflow, the flow ends with [NoWatcherException]. */
@@ -37,7 +43,7 @@ internal class Backlog<T>(
             close(overflowException(limit))
             return false
         }
-        val weight = 1 + bytes / 1024
+        val weight = if (keepsLatest) 0 else 1 + bytes / 1024
         unread.addAndGet(weight.toLong())
         channel.trySend(event to weight)
         return true

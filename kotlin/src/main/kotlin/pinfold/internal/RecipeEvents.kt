@@ -23,16 +23,20 @@ internal fun PinfoldException.isAlreadyEnded(): Boolean =
 /**
  * Returns a cold flow of a recipe's events. The flow calls [start] when collection begins, and
  * sends [stopOperation] when collection ends. It skips an event if [convert] returns `null`.
+ *
+ * @param keepsLatest Whether a slow collector skips to the latest event.
  */
 internal fun <T : Any> Session.eventFlow(
     stopOperation: String,
     start: suspend Session.(Running) -> Long,
+    keepsLatest: Boolean = false,
     convert: (RecipeEvent) -> T?,
 ): Flow<T> =
     flow {
         // The native client pauses a watch on a task queue, so it needs no limit here.
         val isPaced = stopOperation == "task_queue_ignore"
-        val backlog = Backlog<RecipeEvent>(if (isPaced) Int.MAX_VALUE else unreadEventLimit)
+        val limit = if (isPaced) Int.MAX_VALUE else unreadEventLimit
+        val backlog = Backlog<RecipeEvent>(limit, keepsLatest)
         val running =
             object : Running {
                 override val stopOperation = stopOperation
