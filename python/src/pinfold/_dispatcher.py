@@ -75,6 +75,9 @@ class Dispatcher:
 
     def look_up(self, operation: str, cache: int, path: str) -> Any:
         """Returns the result of a cache lookup, which rarely has to wait."""
+        # A callback may poll a cache throughout an outage, and must not hold back a loss.
+        if (thread := current_callback_thread()) is not None:
+            thread.delegate_losses()
         value = self._native.try_lookup(operation, cache, path)
         if value is NotImplemented:
             return self.call(_native.Op.recipe(operation, cache, path))
