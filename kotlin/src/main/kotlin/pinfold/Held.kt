@@ -3,6 +3,9 @@ package pinfold
 import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
+import kotlinx.coroutines.TimeoutCancellationException
+import kotlinx.coroutines.currentCoroutineContext
+import kotlinx.coroutines.isActive
 import kotlinx.coroutines.withContext
 import kotlinx.coroutines.withTimeoutOrNull
 import pinfold.internal.LossListener
@@ -53,6 +56,12 @@ public open class Held internal constructor(
             loss.markLost(reason)
             if (failure is ClaimLostException) throw failure
             throw claimLostException(reason, failure.outcome).initCause(failure)
+        } catch (timeout: TimeoutCancellationException) {
+            // A timeout that has cancelled the caller is not the block's failure.
+            if (!currentCoroutineContext().isActive || !isEndedByTimeout()) throw timeout
+            val reason = "the hold has been lost in an outage: ${timeout.message}"
+            loss.markLost(reason)
+            throw claimLostException(reason, Outcome.MAYBE_APPLIED).initCause(timeout)
         }
 
     /** Runs [block] like [whileHeld], but returns `null` if the resource is lost. */
@@ -67,6 +76,9 @@ public open class Held internal constructor(
 
     /** Returns `true` if the [failure] of a block means that the resource is lost. */
     internal open fun isEndedBy(failure: PinfoldException): Boolean = isLost
+
+    /** Returns `true` if a `withTimeout` that has just failed a block ends the hold. */
+    internal open fun isEndedByTimeout(): Boolean = false
 
     /**
      * Releases the resource. Once this function returns, another client can acquire it. Does

@@ -2,6 +2,7 @@ package pinfold
 
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
+import kotlinx.coroutines.TimeoutCancellationException
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.withContext
@@ -17,6 +18,9 @@ import pinfold.internal.electionTerms
 import pinfold.internal.eventFlow
 import pinfold.internal.stop
 import kotlin.time.Duration
+
+/** The code of [TimeoutException]. */
+private const val TIMEOUT_CODE = -1004
 
 /**
  * Elects one leader among the clients that campaign at the same path.
@@ -87,8 +91,9 @@ public class LeaderElection(
      * as a new candidate. The flow survives session expiry and completes when the client is closed.
      *
      * Work inside [Held.whileHeldOrNull], which also ends the term and returns `null` if the block
-     * throws because the connection was lost. Set [renewSession][ClientOptions.renewSession] if the
-     * block calls the client directly.
+     * throws because the connection was lost, or because a `withTimeout` elapses during an outage.
+     * Any other timeout ends the flow, and is logged as a warning. Set
+     * [renewSession][ClientOptions.renewSession] if the block calls the client directly.
      *
      *     election.terms().collect { term ->
      *         term.whileHeldOrNull { runScheduler() }
@@ -107,6 +112,13 @@ public class LeaderElection(
                         loss.markLost("the collector of terms() has left this term")
                     }
                 }
+            } catch (timeout: TimeoutCancellationException) {
+                // `launch` takes this exception for a cancellation, and would end silently.
+                val message =
+                    "a timeout has ended terms(), so this candidate leaves the election at " +
+                        "$path: ${timeout.message}"
+                System.getLogger("pinfold").log(System.Logger.Level.WARNING, message)
+                throw timeout
             } finally {
                 withContext(NonCancellable) { session.stop(Terms.stopOperation, terms) }
             }
@@ -169,6 +181,9 @@ public class Leadership internal constructor(
         } else {
             super.isEndedBy(failure)
         }
+
+    override fun isEndedByTimeout(): Boolean =
+        isRepeated && !loss.isEnding && session.native.endsTerm(handle, TIMEOUT_CODE, null)
 
     /**
      * Resigns leadership. Once this function returns, the next candidate can become the leader. See
