@@ -3555,8 +3555,8 @@ pinfold_status_t pinfold_election_candidates_async(pinfold_client_t *client,
 
 /**
  * Starts observing the election. The returned handle emits a `leader_changed` event for the
- * current leader and for each later change. Rapid changes may be skipped, but the latest leader
- * is always reported.
+ * current leader and for each later change. A change replaces an earlier one that has not been
+ * delivered, so a slow observer skips to the latest leader.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
@@ -5090,7 +5090,9 @@ pinfold_status_t pinfold_partitioner_held_async(pinfold_client_t *client,
 
 /**
  * Releases an item. Once the call completes, another member can acquire the item. If the item is
- * still part of this member's share, this member acquires it again.
+ * still part of this member's share, this member acquires it again. The call applies to the
+ * ownership of the item's last `partition_gained` event that the application has received, or to
+ * the current one if there was none. It does nothing if that ownership has ended.
  *
  * - `recipe`: The handle of the running recipe.
  * - `item`: The name of the item.
@@ -5121,7 +5123,10 @@ pinfold_status_t pinfold_partitioner_release_async(pinfold_client_t *client,
 
 /**
  * Applies a list of operations atomically, but only if this member still owns the item. The
- * ownership check is part of the same multi.
+ * ownership check is part of the same multi. The call applies to the ownership of the item's last
+ * `partition_gained` event that the application has received, or to the current one if there was
+ * none. It fails with `PINFOLD_ERR_CLAIM_LOST` if that ownership has ended, even if this member
+ * owns the item again.
  *
  * - `recipe`: The handle of the running recipe.
  * - `item`: The name of the item.

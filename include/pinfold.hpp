@@ -2306,7 +2306,9 @@ public:
                                                              this->target_);
     }
     /// Releases an item. Once the call completes, another member can acquire the item. If the item
-    /// is still part of this member's share, this member acquires it again.
+    /// is still part of this member's share, this member acquires it again. The call applies to the
+    /// ownership of the item's last `partition_gained` event that the application has received, or
+    /// to the current one if there was none. It does nothing if that ownership has ended.
     /// - `item`: The name of the item.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> release(const Text& item) const {
@@ -2315,7 +2317,10 @@ public:
                                            item.c_str());
     }
     /// Applies a list of operations atomically, but only if this member still owns the item. The
-    /// ownership check is part of the same multi.
+    /// ownership check is part of the same multi. The call applies to the ownership of the item's
+    /// last `partition_gained` event that the application has received, or to the current one if
+    /// there was none. It fails with `PINFOLD_ERR_CLAIM_LOST` if that ownership has ended, even if
+    /// this member owns the item again.
     /// - `item`: The name of the item.
     /// - `ops`: The operations to apply, in order.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
@@ -2849,8 +2854,8 @@ public:
                                                                static_cast<std::int32_t>(layout));
     }
     /// Starts observing the election. The returned handle emits a `leader_changed` event for the
-    /// current leader and for each later change. Rapid changes may be skipped, but the latest
-    /// leader is always reported.
+    /// current leader and for each later change. A change replaces an earlier one that has not been
+    /// delivered, so a slow observer skips to the latest leader.
     /// - `listener`: Receives the events of the returned handle.
     /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to
     ///   share the election with clients of that library.

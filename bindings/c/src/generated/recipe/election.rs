@@ -385,8 +385,8 @@ pub extern "C" fn pinfold_election_candidates_async(
 }
 
 /// Starts observing the election. The returned handle emits a `leader_changed` event for the
-/// current leader and for each later change. Rapid changes may be skipped, but the latest leader
-/// is always reported.
+/// current leader and for each later change. A change replaces an earlier one that has not been
+/// delivered, so a slow observer skips to the latest leader.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share

@@ -129,7 +129,9 @@ pub extern "C" fn pinfold_partitioner_held_async(
 }
 
 /// Releases an item. Once the call completes, another member can acquire the item. If the item is
-/// still part of this member's share, this member acquires it again.
+/// still part of this member's share, this member acquires it again. The call applies to the
+/// ownership of the item's last `partition_gained` event that the application has received, or to
+/// the current one if there was none. It does nothing if that ownership has ended.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `item`: The name of the item.
@@ -173,7 +175,10 @@ pub extern "C" fn pinfold_partitioner_release_async(
 }
 
 /// Applies a list of operations atomically, but only if this member still owns the item. The
-/// ownership check is part of the same multi.
+/// ownership check is part of the same multi. The call applies to the ownership of the item's last
+/// `partition_gained` event that the application has received, or to the current one if there was
+/// none. It fails with `PINFOLD_ERR_CLAIM_LOST` if that ownership has ended, even if this member
+/// owns the item again.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `item`: The name of the item.
