@@ -17,6 +17,7 @@ mod data {
     mod cache;
     mod counter;
     mod group;
+    mod partition_ownership;
     mod partitioner;
     mod persistent_node;
     mod tree;
@@ -28,6 +29,7 @@ mod lock {
     mod election;
     mod latency;
     mod lock;
+    mod observer;
     mod removal;
     mod run;
 }
