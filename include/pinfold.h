@@ -3896,7 +3896,8 @@ pinfold_status_t pinfold_read_write_lock_participants_async(pinfold_client_t *cl
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
  *   `pinfold_reply_token` and `pinfold_reply_path`.
  *
- * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_CLOSED`, `PINFOLD_ERR_CANCELLED`.
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_CLOSED`,
+ * `PINFOLD_ERR_CANCELLED`.
  */
 pinfold_status_t pinfold_semaphore_acquire(pinfold_client_t *client,
                                            const char *path,
@@ -3943,7 +3944,8 @@ pinfold_status_t pinfold_semaphore_acquire_async(pinfold_client_t *client,
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
  *   `pinfold_reply_token` and `pinfold_reply_path`.
  *
- * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_CLOSED`, `PINFOLD_ERR_CANCELLED`.
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_CLOSED`,
+ * `PINFOLD_ERR_CANCELLED`.
  */
 pinfold_status_t pinfold_semaphore_acquire_remove_when_empty(pinfold_client_t *client,
                                                              const char *path,

@@ -3019,7 +3019,8 @@ public:
     /// - `listener`: Receives the events of the returned handle.
     /// - `remove_when_empty`: Whether to delete the znode at `path` when its last holder or waiting
     ///   client leaves. Fencing tokens keep growing.
-    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_CLOSED, PINFOLD_ERR_CANCELLED.
+    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_CLOSED,
+    /// PINFOLD_ERR_CANCELLED.
     Answer<BasicHold<Waiting>> acquire(std::uint32_t permits, const Bytes& data = {},
                                        Listener listener = {},
                                        bool remove_when_empty = false) const {

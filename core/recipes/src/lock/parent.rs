@@ -9,7 +9,7 @@ use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, NotEmpty, Unimpl
 use pinfold_client::{Client, CreateMode, Error};
 
 use crate::base::retry::Backoff;
-use crate::base::session::invalid_argument;
+use crate::base::session::{claim_lost, invalid_argument};
 use crate::base::znode::{create_missing_path, create_with_parents};
 use crate::lock::sequence;
 
@@ -89,6 +89,9 @@ pub(crate) async fn check_permits(
         match try_check_permits(client, path, permits.to_string()).await {
             // Another client stored its number first.
             Err(error) if error.is(BadVersion) => {}
+            Err(error) if error.is(NoNode) => {
+                return Err(claim_lost(path, "the contender's znode and its parent were removed"));
+            }
             Err(error) => backoff.retry_on_disconnect(client, error).await?,
             Ok(()) => return Ok(()),
         }

@@ -454,7 +454,8 @@ pub extern "C" fn pinfold_read_write_lock_participants_async(
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
 ///   `pinfold_reply_token` and `pinfold_reply_path`.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_CLOSED`, `PINFOLD_ERR_CANCELLED`.
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_CLOSED`,
+/// `PINFOLD_ERR_CANCELLED`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_semaphore_acquire(
     client: *mut pinfold_client_t,
@@ -530,7 +531,8 @@ pub extern "C" fn pinfold_semaphore_acquire_async(
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
 ///   `pinfold_reply_token` and `pinfold_reply_path`.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_CLOSED`, `PINFOLD_ERR_CANCELLED`.
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_CLOSED`,
+/// `PINFOLD_ERR_CANCELLED`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_semaphore_acquire_remove_when_empty(
     client: *mut pinfold_client_t,

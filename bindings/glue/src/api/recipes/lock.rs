@@ -73,7 +73,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         doc: "Acquires one lease from a semaphore. Returns null if `wait_ms` elapses first.",
         args: &[PATH, PERMITS, PARTICIPANT_DATA, WAIT_MS, REMOVE_WHEN_EMPTY],
         result: "nullable_hold",
-        errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
+        errors: &["INVALID_ARGUMENT", "CLAIM_LOST", "CLOSED", "CANCELLED"],
     },
     Operation {
         name: "semaphore_participants",

@@ -348,3 +348,25 @@ async fn unresponsive_waiter_ties_up_only_its_own_lease() {
     let _lease = live.await.unwrap().unwrap();
     assert_eq!(describe(&semaphore.participants().await.unwrap()), ["frozen*", "live*"]);
 }
+
+#[tokio::test]
+async fn contender_of_a_removed_semaphore_loses_its_claim() {
+    const GET_DATA: i32 = 4;
+    let fixture = Fixture::start();
+    let path = fixture.root("removed");
+    let operator = fixture.client().await;
+    let relay = fixture.proxy();
+    let semaphore = Semaphore::new(connect(relay.address()).await, &path, 2);
+
+    // The contender's first read is that of the number of leases.
+    relay.close_after([GET_DATA; 2]);
+    let remove = async {
+        while !relay.was_cut() {
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+        pinfold_recipes::delete_tree(&operator, &path).await.unwrap();
+        relay.open();
+    };
+    let (acquired, ()) = tokio::join!(semaphore.acquire(Bytes::new()), remove);
+    assert_eq!(acquired.unwrap_err().name(), "CLAIM_LOST");
+}
