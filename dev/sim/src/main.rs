@@ -83,8 +83,8 @@ fn main() -> ExitCode {
             print_report(&arguments, &total, seeds, start.elapsed());
             ExitCode::SUCCESS
         }
-        Err(violation) => {
-            print_violation(&arguments, &config, violation);
+        Err(violations) => {
+            print_violations(&arguments, &config, &violations);
             ExitCode::FAILURE
         }
     }
@@ -107,7 +107,7 @@ fn run_bugs(config: &RunConfig, seeds: Range<u64>, json: bool) -> ExitCode {
     for (name, bug, _) in Bug::ALL {
         let scenario = bug.scenario();
         let config = RunConfig { bug: Some(bug), scenario, ..config.clone() };
-        let found = run_all(&config, seeds.clone(), json).err();
+        let found = run_all(&config, seeds.clone(), json).err().map(|mut all| all.remove(0));
         if !json {
             match &found {
                 Some(Violation { seed, at_ms, message, .. }) => {
@@ -127,7 +127,7 @@ fn run_bugs(config: &RunConfig, seeds: Range<u64>, json: bool) -> ExitCode {
 
 /// Runs all seeds. Unless `quiet` is set, progress is printed continuously on a terminal and every
 /// 10 seconds otherwise.
-fn run_all(config: &RunConfig, seeds: Range<u64>, quiet: bool) -> Result<Report, Violation> {
+fn run_all(config: &RunConfig, seeds: Range<u64>, quiet: bool) -> Result<Report, Vec<Violation>> {
     let count = seeds.end - seeds.start;
     let is_terminal = std::io::stderr().is_terminal();
     let mut last_printed = Instant::now();
@@ -181,7 +181,9 @@ fn print_report(arguments: &Arguments, total: &Report, seeds: Range<u64>, elapse
     }
 }
 
-fn print_violation(arguments: &Arguments, config: &RunConfig, violation: Violation) {
+/// Lists the violations, of which there is at least one, and shrinks the faults of the first.
+fn print_violations(arguments: &Arguments, config: &RunConfig, violations: &[Violation]) {
+    let violation = violations[0].clone();
     let config = RunConfig { seed: violation.seed, ..config.clone() };
     let bug = arguments.bug.as_ref().map_or(String::new(), |name| format!(" --bug {name}"));
     let RunConfig { seed, servers, seconds, .. } = config;
@@ -192,9 +194,9 @@ fn print_violation(arguments: &Arguments, config: &RunConfig, violation: Violati
         format!("cargo x sim --scenario {scenario} --seed {seed}{nodes} --seconds {seconds}{bug}");
     let Violation { at_ms, message, trace, .. } = violation.clone();
     if !arguments.json {
-        println!("violation: {violation}");
+        violations.iter().for_each(|violation| println!("violation: {violation}"));
         println!("trace {trace:016x}");
-        eprintln!("shrinking the fault schedule (at most {MAX_SHRINK_RUNS} runs)");
+        eprintln!("shrinking the fault schedule of seed {seed} (at most {MAX_SHRINK_RUNS} runs)");
     }
     // Skip shrinking if logging is enabled, since the extra runs would add unrelated log output.
     let max_runs = if arguments.log.is_some() { 0 } else { MAX_SHRINK_RUNS };
@@ -205,7 +207,8 @@ fn print_violation(arguments: &Arguments, config: &RunConfig, violation: Violati
             "seed": seed, "nodes": servers, "seconds": seconds, "at_ms": at_ms, "what": message,
             "trace": format!("{trace:016x}"), "schedule": faults, "again": command,
         });
-        return println!("{}", json!({ "violation": found }));
+        let seeds: Vec<u64> = violations.iter().map(|violation| violation.seed).collect();
+        return println!("{}", json!({ "violation": found, "failed_seeds": seeds }));
     }
     println!("reduced fault schedule:");
     reduced.iter().for_each(|fault| println!("  {fault}"));

@@ -8,23 +8,22 @@ use std::time::{Duration, Instant};
 
 use crate::run::{Report, RunConfig, Violation, run};
 
-/// Runs the simulation once for each seed, stopping early if a run finds a violation.
+/// Runs the simulation once for each seed. With a planted bug, it stops at the first violation.
 ///
 /// `on_progress` is called about twice per second with the number of completed seeds.
 ///
 /// # Errors
 ///
-/// Returns the violation that was found. If several concurrent runs fail, the violation with the
-/// lowest seed is returned.
+/// Returns the violation of each seed that has failed, in the order of the seeds.
 pub fn run_range(
     config: &RunConfig,
     seeds: Range<u64>,
     mut on_progress: impl FnMut(u64),
-) -> Result<Report, Violation> {
+) -> Result<Report, Vec<Violation>> {
     let (next, done) = (AtomicU64::new(seeds.start), AtomicU64::new(0));
     let should_stop = AtomicBool::new(false);
     let total = Mutex::new(Report::default());
-    let first: Mutex<Option<Violation>> = Mutex::new(None);
+    let violations = Mutex::new(Vec::new());
     let work = || {
         while !should_stop.load(Ordering::Relaxed) {
             let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -34,11 +33,8 @@ pub fn run_range(
             match run(&RunConfig { seed, ..config.clone() }) {
                 Ok(report) => total.lock().unwrap_or_else(PoisonError::into_inner).add(&report),
                 Err(violation) => {
-                    should_stop.store(true, Ordering::Relaxed);
-                    let mut first = first.lock().unwrap_or_else(PoisonError::into_inner);
-                    if first.as_ref().is_none_or(|known| known.seed > violation.seed) {
-                        *first = Some(violation);
-                    }
+                    should_stop.store(config.bug.is_some(), Ordering::Relaxed);
+                    violations.lock().unwrap_or_else(PoisonError::into_inner).push(violation);
                 }
             }
             done.fetch_add(1, Ordering::Relaxed);
@@ -56,8 +52,11 @@ pub fn run_range(
             }
         }
     });
-    match first.into_inner().unwrap_or_else(PoisonError::into_inner) {
-        Some(violation) => Err(violation),
-        None => Ok(total.into_inner().unwrap_or_else(PoisonError::into_inner)),
+
+    let mut violations = violations.into_inner().unwrap_or_else(PoisonError::into_inner);
+    if violations.is_empty() {
+        return Ok(total.into_inner().unwrap_or_else(PoisonError::into_inner));
     }
+    violations.sort_by_key(|violation| violation.seed);
+    Err(violations)
 }

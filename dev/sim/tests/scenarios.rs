@@ -20,7 +20,7 @@ const STORAGE: RunConfig = RunConfig { scenario: Scenario::Storage, ..REQUESTS }
 
 /// Asserts that the first `seeds` seeds pass, and returns their combined report.
 fn assert_passes(config: RunConfig, seeds: u64) -> Report {
-    run_range(&config, 0..seeds, |_| ()).unwrap_or_else(|violation| panic!("{violation}"))
+    run_range(&config, 0..seeds, |_| ()).unwrap_or_else(|violations| panic!("{violations:#?}"))
 }
 
 /// Plants the bug `name` and asserts that one of the first `seeds` seeds catches it with a

@@ -148,6 +148,10 @@ impl Runner<'_> {
     fn run_part(&self, part: &Part) -> Outcome {
         let (name, started) = (part.name, Instant::now());
         eprintln!("==== {} s: starting {name}: {}", self.seconds(), part.description);
+        if self.args.all {
+            // The command has the seeds with which to repeat the run.
+            eprintln!("     cargo x {}", part.command_line(true, &self.args.arguments).join(" "));
+        }
         let (log, report) = (self.dir.join(name), self.dir.join(format!("{name}.report")));
         let show = |line: &str| eprintln!("     {} s: {name}: {line}", self.seconds());
         let result = progress::follow(&log, show, || self.run_command(part, &log, &report));

@@ -68,6 +68,9 @@ struct Claim {
 pub(crate) struct RecipeChecks {
     /// All live ephemeral znodes, keyed by path.
     claims: BTreeMap<String, Claim>,
+    /// The session and the path of each delete with which the workload is revoking a claim. The
+    /// session may own the claim by the time that the delete is applied.
+    revocations: Vec<(i64, String)>,
     pub(crate) exclusion: Exclusion,
     pub(crate) tasks: Tasks,
     pub(crate) submits: SubmitChecks,
@@ -103,8 +106,10 @@ impl RecipeChecks {
             self.functions.on_change(event, (entry, applied.zxid), state)?;
             match event.kind {
                 TreeEventKind::Deleted => {
-                    let claim = self.claims.remove(path);
-                    if let Some(claim) = claim.filter(|claim| claim.owner != entry.session_id) {
+                    let is_declared = self.end_revocation(entry.session_id, path);
+                    if let Some(claim) = self.claims.remove(path)
+                        && (is_declared || claim.owner != entry.session_id)
+                    {
                         self.exclusion.on_revoked(claim.token);
                     }
                 }
@@ -127,6 +132,17 @@ impl RecipeChecks {
         self.schedules.on_change(entry, &applied.events, self.leader(SCHEDULED), state)?;
         self.jobs.on_change(&applied.events, (applied.zxid, entry.time_ms), state)?;
         self.tasks.on_change(&applied.events, applied.zxid, state)
+    }
+
+    /// Records that `session` is about to delete the claim at `path`, as an operator would.
+    pub(crate) fn begin_revocation(&mut self, session: i64, path: &str) {
+        self.revocations.push((session, path.to_owned()));
+    }
+
+    /// Forgets a revocation that was applied or rejected. Returns `false` if there is none.
+    pub(crate) fn end_revocation(&mut self, session: i64, path: &str) -> bool {
+        let found = self.revocations.iter().position(|it| it.0 == session && it.1 == path);
+        found.map(|index| self.revocations.swap_remove(index)).is_some()
     }
 
     /// Checks a handler that starts against those that are running.

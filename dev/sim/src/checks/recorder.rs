@@ -261,7 +261,9 @@ impl History {
             self.checks.sessions.on_answered(session, request.sent_ms)?;
         }
         // Before its first leader, a read-only server answers reads and sets watches at zxid 0.
-        let is_initial_read = connection.is_read_only && header.xid > 0 && header.zxid == 0;
+        let restores_watches = matches!(request.op, Some(OpCode::SetWatches | OpCode::SetWatches2));
+        let is_initial_read =
+            connection.is_read_only && (header.xid > 0 || restores_watches) && header.zxid == 0;
         if header.zxid <= 0 && !is_initial_read {
             return Ok(());
         }

@@ -253,9 +253,17 @@ impl User {
     /// breaks a lock by hand.
     async fn revoke(&self, path: &str) {
         let Ok(Some(stat)) = self.client.exists(path).await else { return };
-        // Never delete this session's own claim, because the checks would treat that as a release.
-        if self.session() != stat.ephemeral_owner {
-            let _ = self.client.delete(path, stat.version).await;
+        let session = self.session();
+        if session == stat.ephemeral_owner {
+            return;
+        }
+
+        // Another user of this session can take the name before the delete is applied. The checks
+        // must not mistake that delete for a release.
+        self.recorder.with(|checks| checks.recipes.begin_revocation(session, path));
+        let deleted = self.client.delete(path, stat.version).await;
+        if deleted.is_err_and(|error| error.outcome() == Outcome::NotApplied) {
+            self.recorder.with(|checks| checks.recipes.end_revocation(session, path));
         }
     }
 

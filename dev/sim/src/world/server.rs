@@ -17,6 +17,8 @@ use tokio::task::JoinHandle;
 
 use crate::checks::Checks;
 use crate::checks::recorder::Recorder;
+use crate::faults::schedule::{Fault, plan};
+use crate::faults::timing::Delay;
 use crate::faults::timing::SlowDisks;
 use crate::run::{RunConfig, Scenario};
 use crate::workload::operator::SUPER_DIGEST;
@@ -172,11 +174,24 @@ fn configuration(id: u64, reconfig_enabled: bool, servers: &[u64]) -> String {
 /// A server would otherwise spend up to half of its time starting segments.
 fn log_options(config: &RunConfig) -> LogOptions {
     let is_slow = |disks: SlowDisks| disks.sync_ms > 400 || !disks.keeps_leader();
-    if config.scenario == Scenario::Failover || SlowDisks::of(config).is_some_and(is_slow) {
+    if config.scenario == Scenario::Failover
+        || SlowDisks::of(config).is_some_and(is_slow)
+        || (config.has_unequal_disks() && has_burst_under_stable_leader(config))
+    {
         LogOptions { room_bytes: LOG.room_bytes, ..LogOptions::default() }
     } else {
         LOG
     }
+}
+
+/// Returns `true` if large writes arrive while the checks allow no election. Each needs a small
+/// segment of its own, and the syncs of all those segments can outlast the election timeout.
+fn has_burst_under_stable_leader(config: &RunConfig) -> bool {
+    let mut schedule = plan(config);
+    schedule.sort_by_key(|scheduled| scheduled.at_ms);
+    let faults = schedule.into_iter().map(|scheduled| scheduled.fault);
+    let mut harmless = faults.take_while(Fault::keeps_leader);
+    harmless.any(|fault| matches!(fault, Fault::Delay(Delay::SlowLinks { .. })))
 }
 
 /// A simulated server, which may be running or stopped.

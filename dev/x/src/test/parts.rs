@@ -3,6 +3,11 @@
 //! The parts form two levels, [`BASIC`] and [`EXTENDED`]. A level is a sequence of stages. Its
 //! first stage builds what the others use.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// The number of seeds that are reserved for each day's long runs.
+const SEEDS_PER_DAY: u64 = 10_000;
+
 /// Parts that run in parallel. More parts than cores run at a time, because many of them mostly
 /// wait for timeouts.
 pub(super) struct Stage {
@@ -20,7 +25,7 @@ pub(super) struct Part {
     command: &'static str,
     /// Additional options for a normal run.
     short: &'static str,
-    /// Additional options for a run with `--all`.
+    /// Additional options for a run with `--all`. A range of `--seeds` counts from the day's first.
     long: &'static str,
     /// The word that must precede the user's arguments, such as `--only`. May be empty.
     separator: &'static str,
@@ -252,15 +257,29 @@ impl Part {
     }
 
     /// Returns the arguments for `cargo x`. If `arguments` is not empty, it replaces the options.
-    pub(super) fn command_line<'a>(&self, is_long: bool, arguments: &'a [String]) -> Vec<&'a str> {
+    pub(super) fn command_line(&self, is_long: bool, arguments: &[String]) -> Vec<String> {
         let options = match arguments {
             [] if is_long => self.long,
             [] => self.short,
             _ => self.separator,
         };
         let words = self.command.split_whitespace().chain(options.split_whitespace());
-        words.chain(arguments.iter().map(String::as_str)).collect()
+        let mut words: Vec<String> = words.map(str::to_owned).collect();
+
+        // Fixed seeds would repeat the same runs every week.
+        if is_long && let Some(flag) = words.iter().position(|word| word == "--seeds") {
+            words[flag + 1] = seeds_of_day(&words[flag + 1], SystemTime::now());
+        }
+        [&words, arguments].concat()
     }
+}
+
+/// Moves a range of the form `0..N` to the seeds of the day of `time`.
+fn seeds_of_day(range: &str, time: SystemTime) -> String {
+    let count = range.strip_prefix("0..").and_then(|count| count.parse::<u64>().ok());
+    let day = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / (24 * 60 * 60);
+    let first = day * SEEDS_PER_DAY;
+    format!("{first}..{}", first + count.expect("a long range of seeds has the form 0..N"))
 }
 
 #[cfg(test)]
@@ -282,6 +301,17 @@ mod tests {
         assert_eq!(super::select(&["sim".to_owned()], &[]), simulations);
         assert_eq!(super::select(&["sim".to_owned()], &["--debug".to_owned()]), ["sim"]);
         assert_eq!(super::select(&["sim-jobs".to_owned()], &[]), ["sim-jobs"]);
+    }
+
+    #[test]
+    fn only_long_runs_take_their_seeds_from_the_date() {
+        let third_day = std::time::UNIX_EPOCH + std::time::Duration::from_secs(200_000);
+        assert_eq!(super::seeds_of_day("0..300", third_day), "20000..20300");
+        for part in super::all() {
+            assert!(!part.command_line(true, &[]).join(" ").contains("--seeds 0.."));
+        }
+        let recipes = super::all().find(|part| part.name == "sim-recipes").unwrap();
+        assert!(recipes.command_line(false, &[]).join(" ").ends_with("--seeds 2..4"));
     }
 
     #[test]

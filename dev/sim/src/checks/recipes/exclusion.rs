@@ -44,7 +44,7 @@ impl Tenure {
 #[derive(Default)]
 pub(crate) struct Exclusion {
     by_resource: BTreeMap<String, Vec<Tenure>>,
-    /// The tokens of revoked claims, which another session has deleted. The exclusion check ignores
+    /// The tokens of revoked claims, which their holders did not delete. The exclusion check ignores
     /// these claims, because a holder cannot notice the deletion immediately.
     revoked: BTreeSet<i64>,
     /// The total number of acquisitions.
@@ -104,7 +104,7 @@ impl Exclusion {
         tenures.any(|tenure| tenure.covers(at_ms))
     }
 
-    /// Exempts the claim `token` from the check because another session deleted it.
+    /// Exempts the claim `token` from the check because its holder did not delete it.
     pub(crate) fn on_revoked(&mut self, token: i64) {
         self.revoked.insert(token);
         for tenures in self.by_resource.values_mut() {
