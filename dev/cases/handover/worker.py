@@ -33,7 +33,7 @@ async def job(number: int, seconds: float) -> None:
 @app.task
 async def export(step_seconds: float) -> None:
     note("export")
-    while not Path("enough").exists():
+    while not os.access("enough", os.F_OK):
         block(step_seconds)
         note("step")
         await asyncio.sleep(0)

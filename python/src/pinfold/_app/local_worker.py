@@ -162,7 +162,7 @@ class _Runner(Worker):
         # The number of consecutive hand-overs of which the event loop has admitted no job.
         self._missed_handovers = 0
         # The client has no other worker.
-        client._dispatcher.take_items = client._native.drain_unadmitted
+        self._client._dispatcher.take_items = self._client._native.drain_unadmitted
         for name, task in app._tasks.items():
             self.task(name=name)(partial(self._attempt, task))
 

@@ -44,8 +44,8 @@ impl Tenure {
 #[derive(Default)]
 pub(crate) struct Exclusion {
     by_resource: BTreeMap<String, Vec<Tenure>>,
-    /// The tokens of revoked claims, which their holders did not delete. The exclusion check ignores
-    /// these claims, because a holder cannot notice the deletion immediately.
+    /// The tokens of revoked claims, which their holders did not delete. The exclusion check
+    /// ignores these claims, because a holder cannot notice the deletion immediately.
     revoked: BTreeSet<i64>,
     /// The total number of acquisitions.
     pub(crate) acquired: u64,
