@@ -57,7 +57,7 @@ def test_job_starts_beside_steps_that_outlast_all_its_deadlines(hosts: str) -> N
                 await asyncio.sleep(0)
 
         # With this limit, the job may wait for the loop for at most 0.5 s.
-        @app.task(time_limit=1, max_attempts=100, initial_backoff=0)
+        @app.task(time_limit=1, max_attempts=1)
         async def quick() -> None:
             has_run.set()
 
@@ -66,3 +66,29 @@ def test_job_starts_beside_steps_that_outlast_all_its_deadlines(hosts: str) -> N
             assert is_exporting.wait(60)
             quick.submit()
             assert has_run.wait(60)
+
+
+def test_blocked_event_loop_does_not_hold_up_the_jobs_of_threads(hosts: str) -> None:
+    is_blocking, may_return = threading.Event(), threading.Event()
+    with closing(pinfold.App("/app", hosts)) as app:
+
+        @app.task
+        async def block() -> None:
+            is_blocking.set()
+            may_return.wait(60)
+
+        @app.task
+        def on_thread() -> bool:
+            return may_return.is_set()
+
+        with app.worker():
+            block.submit()
+            assert is_blocking.wait(60)
+            waiting = block.submit()
+            # No event marks the end of the 250 ms after which that job misses its deadline.
+            time.sleep(1)
+            assert on_thread.submit().result(30) is False
+
+            may_return.set()
+            waiting.result(60)
+            assert waiting.info().attempts == 1

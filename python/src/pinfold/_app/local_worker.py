@@ -21,6 +21,7 @@ from ..client import Client
 from ..errors import Error
 from ..recipes import Assignment, Worker
 from . import attempt
+from .admission import AdmissionQueue
 from .attempt import RunningTask
 from .event_loop import (
     LoopThread,
@@ -34,9 +35,6 @@ from .task import AsyncTask, DefinedTask
 
 if TYPE_CHECKING:
     from .app import App
-
-_MAX_MISSED_HANDOVERS = 2
-"""How many deadlines in a row the event loop may miss before a job is admitted without it."""
 
 
 class LocalWorker:
@@ -75,7 +73,7 @@ class LocalWorker:
             context.run(lifespans.enter_context, app._hooks.during_lifespans(run))
             resources.callback(context.run, lifespans.close)
             client = resources.enter_context(app._connection.open())
-            worker = context.run(_Runner, client, app, self._concurrency, self._abilities, run)
+            worker = context.run(_Runner, client, app, self._concurrency, self._abilities, run, loop)
             for outbox in app._outboxes:
                 resources.enter_context(relaying(client, outbox))
             worker.start()
@@ -142,11 +140,7 @@ class LocalWorker:
 
 
 class _Runner(Worker):
-    """The worker of an application. The core starts and stops its master candidate.
-
-    Until a job is admitted, the core can take it back without using an attempt. An async job is
-    therefore admitted on its event loop, just before its handler is called.
-    """
+    """The worker of an application. The core starts and stops its master candidate."""
 
     def __init__(
         self,
@@ -155,13 +149,13 @@ class _Runner(Worker):
         capacity: int,
         abilities: Sequence[str],
         run_coroutine: RunCoroutine,
+        loop: asyncio.AbstractEventLoop | None,
     ) -> None:
         super().__init__(client, app.root, capacity=capacity, abilities=tuple(abilities))
         self._app, self._run_coroutine = app, run_coroutine
         self._running: dict[Assignment, RunningTask] = {}
-        # The number of consecutive hand-overs of which the event loop has admitted no job.
-        self._missed_handovers = 0
-        # The client has no other worker.
+        self._admissions = loop and AdmissionQueue(loop, self._admit)
+        # This worker admits its jobs itself, and the client has no other.
         self._client._dispatcher.take_items = self._client._native.drain_unadmitted
         for name, task in app._tasks.items():
             self.task(name=name)(partial(self._attempt, task))
@@ -195,22 +189,12 @@ class _Runner(Worker):
             with self._track(it) as running:
                 return attempt.run(task, running, it.payload, self._run_coroutine)
 
-        # A loop whose steps outlast every deadline would otherwise never start a job.
-        missed = self._missed_handovers
-        is_admitted = missed >= _MAX_MISSED_HANDOVERS and self._admit(it.token)
-
         async def run() -> bytes:
-            if not (is_admitted or self._admit(it.token)):
-                # The jobs that have waited together count once.
-                if self._missed_handovers == missed:
-                    self._missed_handovers += 1
-                raise GiveBack
-            self._missed_handovers = 0
             with self._track(it) as running:
                 return await attempt.run_async(task, running, it.payload)
 
-        result: bytes = self._run_coroutine(run())
-        return result
+        assert self._admissions is not None, "an App with an async task has an event loop"
+        return self._admissions.run(it, run)
 
     @contextmanager
     def _track(self, it: Assignment) -> Iterator[RunningTask]:
