@@ -88,8 +88,8 @@ const ACCEPTED: &[(&str, &str)] = &[
 pub(crate) struct Args {
     /// Run only these checks [default: all]
     checks: Vec<Check>,
-    /// Run only the released tests that have since been edited, compare the Rust API only with the
-    /// newest release, and skip c-tests and shared-queue unless they are named
+    /// Run only the released tests that have since been edited, compile only the newest release,
+    /// and skip c-tests and shared-queue unless they are named
     #[arg(long)]
     quick: bool,
     /// Add the current flags, settings and format versions to the lists of the newest release
@@ -170,8 +170,8 @@ pub(crate) fn run(args: Args) -> Result<()> {
         }
         match check.prepare(&newest, &selection) {
             Ok(Prepared::Comparison(compare)) => {
-                // The first comparison with a release's Rust API compiles that release.
-                let is_brief = args.quick && check == Check::RustApi;
+                // These checks compile each release on their first run.
+                let is_brief = args.quick && matches!(check, Check::RustApi | Check::SharedQueue);
                 for release in &releases[if is_brief { releases.len() - 1 } else { 0 }..] {
                     let outcome = compare(release).and_then(|found| verdict(release, found));
                     let label = format!("{name} {}", release.commit);
