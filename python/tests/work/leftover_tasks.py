@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import time
+from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from multiprocessing import get_context
 from pathlib import Path
@@ -21,6 +22,12 @@ if os.environ.get("EVENT_LOOP") == "uvloop":
     loop = uvloop.new_event_loop()
     loop.set_default_executor(ThreadPoolExecutor(2))
     asyncio.set_event_loop(loop)
+
+
+@app.lifespan
+def report_clean_up() -> Iterator[None]:
+    yield
+    os.write(1, b"cleaned up\n")
 
 
 def announce() -> None:

@@ -75,3 +75,11 @@ def test_process_retires_without_interrupting_a_neighbour(
         assert neighbour.result(PATIENCE) == child
         wait_for_exit(writer)
         assert len(supervisor.find(f"started {neighbour.id} ")) == 1
+
+
+def test_stop_does_not_skip_the_clean_up_for_a_thread(directory: Path, hosts: str) -> None:
+    with supervise(directory, hosts, "-p1", "--grace=0s") as supervisor, submitter(hosts) as app:
+        app.remote("write").submit("to_thread")
+        supervisor.wait_for("writing")
+        assert supervisor.stop() == 0
+        assert supervisor.find("cleaned up")

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::child::{PoolChild, Slot};
 use super::offers::QUEUE_LENGTH;
-use super::{Pool, PoolCommand, PoolPhase, after};
+use super::{ChildId, Pool, PoolCommand, PoolPhase, after};
 
 /// How long an extra child stays without a task, and how long the pool remembers a lost child.
 pub(super) const EXTRA_IDLE_TIME: Duration = Duration::from_secs(30);
@@ -130,9 +130,23 @@ impl Pool {
     /// A retiring child with async tasks is replaced at once, because its last task can run for
     /// hours. At most `--processes` children are left out for that reason.
     fn size(&self) -> usize {
-        let is_leaving =
-            |child: &PoolChild| child.is_member() && child.is_retiring && child.has_shared_tasks();
-        self.count(PoolChild::is_member) - self.count(is_leaving).min(self.settings.processes)
+        let leaving = self.count(PoolChild::is_leaving);
+        self.count(PoolChild::is_member) - leaving.min(self.settings.processes)
+    }
+
+    /// Replaces a child once that leaves the pool its size. The child takes tasks until then.
+    pub(in crate::work) fn retire_when_replaceable(&mut self, id: ChildId) {
+        self.children.entry(id).and_modify(|child| child.awaits_replacement = true);
+    }
+
+    /// Retires the children that have waited for room for their replacements.
+    pub(super) fn retire_replaceable(&mut self) {
+        let mut room = self.settings.processes.saturating_sub(self.count(PoolChild::is_leaving));
+        let is_waiting = |child: &&mut PoolChild| child.awaits_replacement && child.is_ready();
+        for child in self.children.values_mut().filter(is_waiting) {
+            child.is_retiring = room > 0 || !child.has_shared_tasks();
+            room = room.saturating_sub(child.is_leaving().into());
+        }
     }
 
     /// Returns `true` if tasks that run alone leave shared tasks no room, except in idle children.

@@ -169,3 +169,21 @@ fn large_pool_loads_in_stages() {
     pool.on_ready(1, "/app", vec![("sync".to_owned(), false)], FEATURES, now);
     assert_eq!(pool.plan(now).len(), 1);
 }
+
+#[test]
+fn child_that_can_wait_takes_tasks_until_it_can_be_replaced() {
+    let mut scene = Scene::new(settings(1, 4));
+    scene.start(1, "async", AttemptTerms::default());
+    scene.pool.retire_when_replaceable(1);
+    assert_eq!(scene.plan(), ["Spawn"]);
+    let second = scene.last_child;
+    scene.ready(second);
+    scene.start(2, "async", AttemptTerms::default());
+
+    scene.pool.retire_when_replaceable(second);
+    assert_eq!(
+        scene.offer(3, "async", AttemptTerms::default()),
+        [format!("RecordStart t-3 in {second}")]
+    );
+    assert_eq!(scene.answer(1), ["Done t-1", "Close(1)", "Spawn"]);
+}
