@@ -213,8 +213,8 @@ export class LeaderElection {
   /** Calls `listener` with the leader and each later one. See `watchData` for how it is called. */
   observe(listener: (leader: Leader) => unknown, options?: ListenerOptions): Promise<StateWatch>;
   /**
-   * Who leads, now and after each change; the token is 0 while nobody does. A slow reader skips to
-   * the latest leader.
+   * Streams the current leader, and the new one after each change. The token is 0 while there is
+   * none. A slow reader skips to the latest leader.
    */
   observe(): Promise<EventStream<Leader>>;
   observe(

@@ -18,7 +18,7 @@ async function heldToken(shards, after = 0n) {
   }
 }
 
-/** Wins ten short terms, and then a lasting one with the data "last". */
+/** Wins ten short terms, and then a long one with the data "last". */
 async function leadInTurn(election) {
   for (let count = 0; count < 10; count++) {
     const term = await election.campaign();

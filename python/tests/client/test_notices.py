@@ -31,7 +31,7 @@ async def held_token(shards: Any, after: int = 0) -> int:
 
 
 async def lead_in_turn(election: Any) -> None:
-    """Wins ten short terms, and then a lasting one with the data ``last``."""
+    """Wins ten short terms, and then a long one with the data ``last``."""
     for _ in range(10):
         term = await settle(election.campaign())
         await settle(election.leader())
