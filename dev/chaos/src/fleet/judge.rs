@@ -105,8 +105,13 @@ fn check_repeat(history: &History, run: &Run) -> Option<Violation> {
     let (job, end) = (&run.job, run.last());
     let repeat = history.runs_of(job).find(|next| run.is_done() && next.first() > end)?;
     let start = repeat.first();
+    // A handler can exceed its limit after a stop has cancelled it. Its result does not count then,
+    // and the stop returns the job without using an attempt.
+    let has_outlasted_grace = history.graces.get(&run.worker).is_some_and(|grace| *grace < end);
     let may_have_timed_out = history.terms(run).has_time_limit
-        && (repeat.attempt > run.attempt || history.count_calls("retry", job, start) > 0);
+        && (repeat.attempt > run.attempt
+            || has_outlasted_grace
+            || history.count_calls("retry", job, start) > 0);
     // The supervisor can kill a process for another job just as this handler returns.
     let has_reported = history.runs.iter().any(|other| {
         other.process == run.process

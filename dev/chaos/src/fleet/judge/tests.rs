@@ -85,6 +85,14 @@ fn result_may_be_lost_with_its_process_or_to_a_time_limit() {
 }
 
 #[test]
+fn time_limit_after_the_grace_period_discards_a_result_without_using_an_attempt() {
+    let ledger = |terms, grace| repeat(terms, LINES_TO_REPORT, &format!("grace a {grace}"), 1);
+    assert_accepted(&ledger("time-limit", 2));
+    assert_rejected(&ledger("time-limit", 4), "starts again");
+    assert_rejected(&ledger("", 2), "starts again");
+}
+
+#[test]
 fn single_attempt_starts_again_only_after_a_retry_or_a_deployment() {
     let ledger = |events| format!("start a/1 j 1 1 1; {events}; start b/1 j 2 1 1");
     assert_accepted(&ledger("stop a"));
