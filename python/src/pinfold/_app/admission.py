@@ -37,6 +37,8 @@ class AdmissionQueue:
         self._waiting: dict[Assignment, tuple[_Start, _Outcomes]] = {}
         # The number of turns that have been scheduled and have not come.
         self._turns = 0
+        # The event loop keeps only a weak reference to a task.
+        self._tasks: set[asyncio.Task[None]] = set()
 
     def run(self, it: Assignment, start: _Start) -> bytes:
         """Runs the coroutine of ``start`` on the loop, and blocks until it has returned.
@@ -49,7 +51,7 @@ class AdmissionQueue:
             needs_turn = self._turns < len(self._waiting)
             self._turns += needs_turn
         if needs_turn:
-            asyncio.run_coroutine_threadsafe(self._take_turn(), self._loop)
+            self._loop.call_soon_threadsafe(self._schedule_turn)
 
         while it in self._waiting:
             try:
@@ -66,6 +68,11 @@ class AdmissionQueue:
     def _withdraw(self, it: Assignment) -> bool:
         with self._lock:
             return self._waiting.pop(it, None) is not None
+
+    def _schedule_turn(self) -> None:
+        task = self._loop.create_task(self._take_turn())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     async def _take_turn(self) -> None:
         with self._lock:
