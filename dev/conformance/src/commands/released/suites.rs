@@ -8,11 +8,11 @@ mod selection;
 
 pub(super) use selection::Selection;
 
-use super::{fixtures, read, rust};
+use super::{read, rust};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use xtask::build::release::Release;
 use xtask::build::{capi, node, python, workspace};
@@ -92,7 +92,7 @@ impl Outcomes {
 /// Runs the suite of the check `name`, and compares its failures with the list of exclusions.
 /// `is_complete` is whether the suite has all of the release's tests.
 pub(super) fn run(name: &str, suite: Suite, is_complete: bool) -> Result<()> {
-    let mut exclusions = exclusions::parse(&read(&fixtures().join(exclusions::LIST))?, name)?;
+    let mut exclusions = exclusions::read(name)?;
     let outcomes = suite()?;
     exclusions.retain(|exclusion| is_complete || exclusion.has_run(&outcomes));
     ensure!(!outcomes.passed.is_empty(), "{}no test has passed", outcomes.log);
@@ -153,6 +153,7 @@ pub(super) fn node(release: &Release, selection: &Selection) -> Result<Option<Su
     }
 
     node::replace_released_package(release)?;
+    limit_excluded_node_tests(&package)?;
     fs::write(package.join("reporter.mjs"), include_str!("suites/reporter.mjs"))?;
     let mut runner = node::test_runner(&package);
     // This limit ends a file whose test waits for something that no longer happens.
@@ -167,6 +168,19 @@ pub(super) fn node(release: &Release, selection: &Selection) -> Result<Option<Su
             _ => outcomes.log_line(line),
         })
     })))
+}
+
+/// Gives each excluded test its own time limit. Node's limit applies to a whole file, so a test
+/// that waits for a removed behaviour would fail the file's other tests.
+fn limit_excluded_node_tests(package: &Path) -> Result<()> {
+    for exclusion in exclusions::read("node-tests")? {
+        let Some((file, title)) = exclusion.test.split_once("::") else { continue };
+        // `run` reports an exclusion whose test does not exist.
+        let Ok(source) = fs::read_to_string(package.join(file)) else { continue };
+        let limited = format!("{title:?}, {{ timeout: 30_000 }}, async");
+        fs::write(package.join(file), source.replace(&format!("{title:?}, async"), &limited))?;
+    }
+    Ok(())
 }
 
 /// Compiles the released C tests with the current header. The check `c` compares the two ABIs.

@@ -1,6 +1,7 @@
 //! Reads the list of released tests that need not pass. The list itself describes its format.
 
 use super::Outcomes;
+use crate::commands::released;
 use anyhow::{Result, bail, ensure};
 
 pub(super) const LIST: &str = "excluded-tests.txt";
@@ -10,7 +11,7 @@ const CHECKS: [&str; 4] = ["python-tests", "node-tests", "c-tests", "cli-tests"]
 #[derive(Debug)]
 pub(super) struct Exclusion {
     line: usize,
-    test: String,
+    pub(super) test: String,
     /// Whether the test has a race, so that a pass does not make the exclusion stale.
     may_pass: bool,
 }
@@ -27,7 +28,11 @@ impl Exclusion {
 }
 
 /// Validates the whole list, and returns the exclusions of `check`.
-pub(super) fn parse(text: &str, check: &str) -> Result<Vec<Exclusion>> {
+pub(super) fn read(check: &str) -> Result<Vec<Exclusion>> {
+    parse(&released::read(&released::fixtures().join(LIST))?, check)
+}
+
+fn parse(text: &str, check: &str) -> Result<Vec<Exclusion>> {
     let mut lines =
         text.lines().zip(1..).filter(|(text, _)| !text.is_empty() && !text.starts_with('#'));
     let mut exclusions = Vec::new();
