@@ -73,7 +73,9 @@ class LocalWorker:
             context.run(lifespans.enter_context, app._hooks.during_lifespans(run))
             resources.callback(context.run, lifespans.close)
             client = resources.enter_context(app._connection.open())
-            worker = context.run(_Runner, client, app, self._concurrency, self._abilities, run, loop)
+            worker = context.run(
+                _Runner, client, app, self._concurrency, self._abilities, run, loop
+            )
             for outbox in app._outboxes:
                 resources.enter_context(relaying(client, outbox))
             worker.start()
@@ -154,7 +156,7 @@ class _Runner(Worker):
         super().__init__(client, app.root, capacity=capacity, abilities=tuple(abilities))
         self._app, self._run_coroutine = app, run_coroutine
         self._running: dict[Assignment, RunningTask] = {}
-        self._admissions = loop and AdmissionQueue(loop, self._admit)
+        self._admissions = None if loop is None else AdmissionQueue(loop, self._admit)
         # This worker admits its jobs itself, and the client has no other.
         self._client._dispatcher.take_items = self._client._native.drain_unadmitted
         for name, task in app._tasks.items():
