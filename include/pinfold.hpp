@@ -1868,9 +1868,6 @@ private:
     std::atomic<bool> is_closed_{false};
 };
 
-template <class Mode>
-class BasicClient;
-
 /// A move-only owner of a recipe or watch handle. The destructor ends the recipe or watch if it is
 /// still active. If the handle has a callback, the destructor waits until that has been destroyed.
 template <template <class> class Calls, class Fields, class Mode>
@@ -1905,7 +1902,8 @@ public:
     std::uint64_t recipe() const noexcept { return this->target_; }
 
 private:
-    friend class BasicClient<Mode>;
+    template <class>
+    friend class BasicClient;
 
     void end() noexcept {
         if (this->client_ == nullptr) return;
