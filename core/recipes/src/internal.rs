@@ -3,9 +3,10 @@
 pub use crate::app::template::{Calls, Dialect, Retention, SubmitOnce, Template, Templates};
 pub use crate::base::invariants::enable_invariant_checks;
 pub use crate::data::cache::{is_cache_idle, wait_until_loaded};
+pub use crate::data::partitioner::run::{Ownership, PartitionRun, end_partition_run};
 pub use crate::data::partitioner::{release_partition, write_partition};
 pub use crate::data::view::View;
-pub use crate::lock::hold::DISMISSED;
+pub use crate::lock::hold::{DISMISSED, release_shared_claim};
 pub use crate::lock::run::{
     Losses, WorkError, dismiss, ends_term, log_overrun, resign, wait_for_loss,
 };

@@ -77,7 +77,7 @@ pub use base::payload::{MAX_PAYLOAD, from_json, max_payload, to_json};
 pub use data::cache::{CacheEvent, CachedNode, NodeCache, TreeCache};
 pub use data::counter::Counter;
 pub use data::group::{Group, GroupEvent, Member, Members, Membership};
-pub use data::partitioner::{PartitionEvent, Partitioner};
+pub use data::partitioner::{PartitionEvent, Partitioner, PartitionerBuilder};
 pub use data::persistent_node::{NodeEvent, NodeMode, PersistentNode};
 pub use data::sequence::{advance_sequences, next_sequence};
 pub use data::tree::{copy_tree, delete_tree, ensure_path};

@@ -1,10 +1,12 @@
 //! Operations on locks, read-write locks and semaphores, including fenced writes and release.
 
 use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use pinfold_client as core;
-use pinfold_recipes::internal::wait_for_loss;
+use pinfold_recipes::internal::{release_shared_claim, wait_for_loss};
 use pinfold_recipes::{Consumption, Hold, Lock, LockLayout, Participant, ReadWriteLock, Semaphore};
 
 use super::running::Recipe;
@@ -19,6 +21,8 @@ pub(super) enum Resource {
     Hold(Hold),
     /// An item from a locking queue.
     Item(Consumption),
+    /// An item of a partitioner's run, whose claim the partitioner shares.
+    Partition(Arc<Hold>),
 }
 
 impl Deref for Resource {
@@ -28,6 +32,7 @@ impl Deref for Resource {
         match self {
             Resource::Hold(hold) => hold,
             Resource::Item(item) => item,
+            Resource::Partition(hold) => hold,
         }
     }
 }
@@ -37,11 +42,14 @@ pub(super) struct Held {
     pub(super) resource: Resource,
     /// The kind of event to emit when the resource is lost.
     loss_event: RecipeEventKind,
+    /// Whether the event that reports a revocation or a stop is still to come.
+    awaits_dismissal: AtomicBool,
 }
 
 impl Held {
     pub(super) fn new(resource: Resource, loss_event: RecipeEventKind) -> Held {
-        Held { resource, loss_event }
+        let awaits_dismissal = AtomicBool::new(matches!(resource, Resource::Partition(_)));
+        Held { resource, loss_event, awaits_dismissal }
     }
 
     pub(super) fn is_item(&self) -> bool {
@@ -77,7 +85,7 @@ impl Held {
     pub(super) async fn complete(self, ops: Vec<core::MultiOp>) -> Result<(), core::Error> {
         match self.resource {
             Resource::Item(item) => item.complete_with(ops).await,
-            Resource::Hold(hold) => hold.release().await,
+            _ => self.end().await,
         }
     }
 }
@@ -91,15 +99,23 @@ impl Recipe for Held {
     }
 
     async fn next(&self) -> Option<RecipeEvent> {
-        // This event releases the resource, which a dismissed leader must keep.
-        let reason = wait_for_loss(&self.resource).await;
-        Some(RecipeEvent { reason, ..RecipeEvent::of(self.loss_event) })
+        let awaits_dismissal = self.awaits_dismissal.swap(false, Ordering::Relaxed);
+        // A loss event releases the resource, which a dismissed holder must keep.
+        let (kind, reason) = tokio::select! {
+            biased;
+            reason = wait_for_loss(&self.resource) => (self.loss_event, reason),
+            reason = self.resource.lost(), if awaits_dismissal => {
+                (RecipeEventKind::PartitionRevoked, reason)
+            }
+        };
+        Some(RecipeEvent { reason, ..RecipeEvent::of(kind) })
     }
 
     async fn end(self) -> Result<(), core::Error> {
         match self.resource {
             Resource::Hold(hold) => hold.release().await,
             Resource::Item(item) => item.release().await,
+            Resource::Partition(hold) => release_shared_claim(hold).await,
         }
     }
 }

@@ -1,21 +1,44 @@
 //! Operations on the partitioner, which distributes items among the live members of a group.
 
-use pinfold_client as core;
-use pinfold_recipes::internal::{release_partition, write_partition};
-use pinfold_recipes::{PartitionEvent, Partitioner};
+use std::sync::{Mutex, OnceLock};
 
-use super::running::Recipe;
+use pinfold_client as core;
+use pinfold_recipes::internal::{
+    Ownership, PartitionRun, end_partition_run, release_partition, write_partition,
+};
+use pinfold_recipes::{PartitionEvent, Partitioner};
+use pinfold_system::internal::lock;
+use rustc_hash::FxHashMap;
+
+use super::lock::{Held, Resource};
+use super::running::{AnyRunning, Recipe};
 use super::{Recipes, not_implemented};
 use crate::argument::RecipeCall;
+use crate::error::code;
 use crate::value::{Field, Record};
 use crate::{Error, RecipeEvent, RecipeEventKind as Kind, Value};
 
-impl Recipe for Partitioner {
+/// A member of a partitioner's group, which either emits events or has a run.
+struct Member {
+    partitioner: Partitioner,
+    run: OnceLock<PartitionRun>,
+    /// The ownerships whose work has not ended, by the handle of their hold. A loss ends that
+    /// handle, but the item must not be claimed again while its work is running.
+    ownerships: Mutex<FxHashMap<u64, Ownership>>,
+}
+
+impl Member {
+    fn run(&self) -> Result<&PartitionRun, Error> {
+        self.run.get().ok_or_else(|| Error::new(code::INVALID_HANDLE, "the partitioner has no run"))
+    }
+}
+
+impl Recipe for Member {
     const DESCRIPTION: &'static str = "a partitioner";
     const IS_HOLD: bool = true;
 
     async fn next(&self) -> Option<RecipeEvent> {
-        Some(match Partitioner::next(self).await? {
+        Some(match self.partitioner.next().await? {
             PartitionEvent::Gained { item, token } => {
                 RecipeEvent { item, token, ..RecipeEvent::of(Kind::PartitionGained) }
             }
@@ -29,7 +52,7 @@ impl Recipe for Partitioner {
     }
 
     async fn end(self) -> Result<(), core::Error> {
-        self.close().await
+        self.partitioner.close().await
     }
 }
 
@@ -40,19 +63,107 @@ impl Recipes {
         verb: &str,
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
-        if verb == "start" {
-            let path = call.text("path")?;
-            let id = call.text("id")?;
-            let items = call.strings("items")?;
-            let capacity = call.u32("capacity")?;
-            let started = Partitioner::start(&self.session, &path, &id, items, capacity).await?;
-            self.register(ticket, started);
-            return Ok(Value::Recipe(ticket));
+        match verb {
+            "start" => self.start_member(ticket, call, false).await,
+            "start_even" => self.start_member(ticket, call, true).await,
+            "close" => self.close_member(call.handle()?).await,
+            "run" => self.begin_run(call.handle()?).await,
+            "next_item" => self.next_item(ticket, call.handle()?).await,
+            "end_item" => self.end_item(call).await,
+            "stop" => {
+                let recipe = call.handle()?;
+                self.find::<Member>(recipe)?.borrow(recipe).await?.run()?.stop();
+                Ok(Value::Done)
+            }
+            "end_run" => {
+                let end = async |member: Member| end_partition_run(member.partitioner).await;
+                self.stop_with(call.handle()?, end).await
+            }
+            _ => self.use_items(verb, call).await,
         }
+    }
+
+    async fn start_member(
+        &self,
+        ticket: u64,
+        mut call: RecipeCall,
+        even: bool,
+    ) -> Result<Value, Error> {
+        let (path, id) = (call.text("path")?, call.text("id")?);
+        let builder = Partitioner::builder(&self.session, &path, &id, call.strings("items")?);
+        let partitioner = builder.capacity(call.u32("capacity")?).even(even).start().await?;
+        let member = Member { partitioner, run: OnceLock::new(), ownerships: Mutex::default() };
+        self.register(ticket, member);
+        Ok(Value::Recipe(ticket))
+    }
+
+    /// Leaves the group. If a run's work still uses the items, this only stops that run.
+    async fn close_member(&self, recipe: u64) -> Result<Value, Error> {
+        let stop_run = |member: &Member| member.run.get().map(PartitionRun::stop);
+        match self.find::<Member>(recipe)?.try_inspect(stop_run).flatten() {
+            Some(()) => Ok(Value::Done),
+            None => self.stop::<Member>(recipe).await,
+        }
+    }
+
+    async fn begin_run(&self, recipe: u64) -> Result<Value, Error> {
+        // The event task would end the handle with the partitioner, while work is still running.
+        // We await its end last, so that a stop which follows this operation finds the run.
+        let running = self.find::<Member>(recipe)?;
+        let events_stopped = running.stop_events();
+        let member = running.borrow(recipe).await?;
+        let run = PartitionRun::begin(&member.partitioner)?;
+        member.run.get_or_init(|| run);
+        events_stopped.await;
+        Ok(Value::Done)
+    }
+
+    /// Waits for the next ownership of a run, and registers its hold under `ticket`.
+    async fn next_item(&self, ticket: u64, recipe: u64) -> Result<Value, Error> {
+        let next = async |member: &Member| {
+            let Some(ownership) = member.run()?.next().await? else { return Ok(Value::Null) };
+            let hold = ownership.hold.clone();
+            let mut fields = vec![
+                ("recipe", Field::Handle(ticket)),
+                ("token", Field::Long(hold.token())),
+                ("path", Field::Text(hold.path().to_owned())),
+                ("item", Field::Text(ownership.item.clone())),
+            ];
+            if let core::MultiOp::Check { path, .. } = hold.check() {
+                fields.push(("check_path", Field::Text(path)));
+            }
+
+            lock(&member.ownerships).insert(ticket, ownership);
+            self.register(ticket, Held::new(Resource::Partition(hold), Kind::PartitionLost));
+            Ok(Value::Record(Record::new(fields)))
+        };
+        self.find::<Member>(recipe)?.wait(recipe, next).await?
+    }
+
+    /// Ends an ownership whose work has ended, after the writes that it has left pending.
+    async fn end_item(&self, mut call: RecipeCall) -> Result<Value, Error> {
         let recipe = call.handle()?;
-        if verb == "close" {
-            return self.stop::<Partitioner>(recipe).await;
+        let hold = call.number("hold")?.cast_unsigned();
+        let has_failed = call.boolean("has_failed")?;
+        let take = |member: &Member| lock(&member.ownerships).remove(&hold);
+        let ownership =
+            self.find::<Member>(recipe).ok().and_then(|member| member.try_inspect(take));
+
+        let mut ownership = ownership.flatten();
+        if let Some(failed) = ownership.take_if(|_| has_failed) {
+            failed.fail();
         }
+        // This fails only if the hold has already been lost or released.
+        let _ = self.stop_with(hold, async |_: Held| Ok(())).await;
+        if let Some(ownership) = ownership {
+            ownership.finish().await;
+        }
+        Ok(Value::Done)
+    }
+
+    /// Runs the operations of a member that reads events.
+    async fn use_items(&self, verb: &str, mut call: RecipeCall) -> Result<Value, Error> {
+        let recipe = call.handle()?;
 
         // We read events ahead of the application, so only the binding knows which it has received.
         let has_token = matches!(verb, "write_claim" | "release_claim");
@@ -61,14 +172,13 @@ impl Recipes {
         if matches!(verb, "write" | "write_claim") {
             let item = call.text("item")?;
             let ops = call.multi_ops("ops")?;
-            let write = async |partitioner: &Partitioner| {
-                write_partition(partitioner, &item, token, ops).await
+            let write = async |member: &Member| {
+                write_partition(&member.partitioner, &item, token, ops).await
             };
-            return Ok(Value::Multi(
-                self.find::<Partitioner>(recipe)?.write(recipe, write).await??,
-            ));
+            return Ok(Value::Multi(self.find::<Member>(recipe)?.write(recipe, write).await??));
         }
-        let partitioner = self.find::<Partitioner>(recipe)?.borrow(recipe).await?;
+        let member = self.find::<Member>(recipe)?.borrow(recipe).await?;
+        let partitioner = &member.partitioner;
         match verb {
             "held" => {
                 let record = |(item, token)| {
@@ -77,7 +187,7 @@ impl Recipes {
                 Ok(Value::Records(partitioner.held().into_iter().map(record).collect()))
             }
             "release" | "release_claim" => {
-                release_partition(&partitioner, &call.text("item")?, token).await?;
+                release_partition(partitioner, &call.text("item")?, token).await?;
                 Ok(Value::Done)
             }
             _ => Err(not_implemented(&call)),

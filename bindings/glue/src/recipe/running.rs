@@ -29,8 +29,8 @@ type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 pub(super) trait Recipe: Send + Sync + Sized + 'static {
     /// A noun phrase that describes this kind of recipe in error messages, such as "a worker".
     const DESCRIPTION: &'static str;
-    /// Whether the recipe ends when it loses its resource. Such a recipe emits only one event,
-    /// which reports the loss.
+    /// Whether the recipe ends when it loses its resource. Every event of such a recipe tells
+    /// the application to stop its work, and the last one reports the loss.
     const ENDS_ON_LOSS: bool = false;
     /// Whether the application works on a resource that the recipe holds. A closing client notifies
     /// the application before it stops such a recipe.
@@ -240,15 +240,19 @@ impl<T: Recipe> AnyRunning for Running<T> {
             let mut loss = None;
             if let Ok(running) = shared.borrow(recipe).await {
                 while let Some(event) = running.next().await {
-                    if T::ENDS_ON_LOSS {
-                        settling.closed().await;
+                    if !T::ENDS_ON_LOSS {
+                        recipes.emit(recipe, event);
+                        let limit = recipes.session.options().unread_event_limit;
+                        recipes.inbox.wait_for_room(limit).await;
+                        continue;
                     }
-                    loss = T::ENDS_ON_LOSS.then(|| event.reason.clone());
-                    recipes.emit(recipe, event);
+
+                    settling.closed().await;
+                    loss = event.kind.is_loss().then(|| event.reason.clone());
+                    recipes.inbox.push_loss(recipe, event);
                     if loss.is_some() {
                         break;
                     }
-                    recipes.inbox.wait_for_room(recipes.session.options().unread_event_limit).await;
                 }
             }
             recipes.finish(recipe, loss);

@@ -108,6 +108,10 @@ pub(crate) enum Failpoint {
     OutageIgnoresSuccessors,
     /// Keeps the key of an expired record that another task still needs.
     KeepSparedKey,
+    /// Lets a partitioner's run release a revoked item while its work is still running.
+    ReleaseRunningItem,
+    /// Lets a partitioner divide evenly although another member does not.
+    DivideEvenlyAlone,
 }
 
 /// Returns `true` if the simulation that runs `client` has planted `failpoint`.
@@ -164,6 +168,8 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::SkipRowReceipts => "skip-row-receipts",
         Failpoint::IgnoreReceiptEpoch => "ignore-receipt-epoch",
         Failpoint::TrimHeldReceipts => "trim-held-receipts",
+        Failpoint::ReleaseRunningItem => "release-running-item",
+        Failpoint::DivideEvenlyAlone => "divide-evenly-alone",
     };
     client.options().world.as_ref().is_some_and(|world| world.is_planted(name))
 }

@@ -42,9 +42,21 @@ pub struct Member {
 }
 
 /// The JSON header of a member's znode.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct MemberHead {
-    capacity: u32,
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct MemberHead {
+    pub(crate) capacity: u32,
+    /// The digest of the items that a partitioner's member lists. 0.1.5 and earlier write none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) items_digest: Option<String>,
+    /// Whether a partitioner's member asks for the even division.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) even: bool,
+}
+
+impl MemberHead {
+    pub(crate) fn new(capacity: u32) -> MemberHead {
+        MemberHead { capacity, items_digest: None, even: false }
+    }
 }
 
 impl Group {
@@ -63,15 +75,23 @@ impl Group {
     /// Returns `INVALID_ARGUMENT` if `id` is not a valid znode name or `data` exceeds
     /// [`crate::max_payload`]. Also fails if the session ends or the server rejects a request.
     pub async fn join(&self, id: &str, data: Bytes, capacity: u32) -> Result<Membership, Error> {
+        self.join_with_head(id, data, MemberHead::new(capacity)).await
+    }
+
+    pub(crate) async fn join_with_head(
+        &self,
+        id: &str,
+        data: Bytes,
+        head: MemberHead,
+    ) -> Result<Membership, Error> {
         validate_id(id)?;
         check_payload(&self.client, "the data", &data)?;
         let client = self.client.living();
         retry_on_disconnect(&client, || create_path(&client, &self.path)).await?;
         let path = format!("{}/{id}", self.path);
-        let head = MemberHead { capacity };
         let registration = Registration::register(&client, &path, &head, &data).await?;
         let guard = Guard::start(&client, &path, registration.czxid());
-        Ok(Membership { client, capacity, registration, guard })
+        Ok(Membership { client, head, registration, guard })
     }
 
     /// Reads the current members, sorted by ID.
@@ -110,16 +130,17 @@ impl Group {
     }
 }
 
-/// Decodes a member's znode.
+/// Splits a member's znode into its header and data.
 ///
 /// Znodes written by other libraries have no header. For such a znode, the entire content is the
 /// member's data, and the capacity is 1.
+fn split(node: &CachedNode) -> (MemberHead, Bytes) {
+    decode(&node.data).unwrap_or_else(|_| (MemberHead::new(1), node.data.clone()))
+}
+
 fn member(id: String, node: &CachedNode) -> Member {
-    let token = node.stat.czxid;
-    match decode::<MemberHead>(&node.data) {
-        Ok((head, data)) => Member { id, data, capacity: head.capacity, token },
-        Err(_) => Member { id, data: node.data.clone(), capacity: 1, token },
-    }
+    let (head, data) = split(node);
+    Member { id, data, capacity: head.capacity, token: node.stat.czxid }
 }
 
 /// A change in the membership of a group.
@@ -184,11 +205,20 @@ impl Members {
 
     /// Returns the currently known members, sorted by ID, without contacting the server.
     pub fn now(&self) -> Vec<Member> {
+        self.nodes().map(|(id, node)| member(id, &node)).collect()
+    }
+
+    /// Returns the ID and the header of each currently known member.
+    pub(crate) fn heads(&self) -> Vec<(String, MemberHead)> {
+        self.nodes().map(|(id, node)| (id, split(&node).0)).collect()
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = (String, CachedNode)> {
         let lookup = |id: String| {
             let node = self.cache.get(&format!("{}/{id}", self.path))?;
-            Some(member(id, &node))
+            Some((id, node))
         };
-        self.cache.children(&self.path).into_iter().filter_map(lookup).collect()
+        self.cache.children(&self.path).into_iter().filter_map(lookup)
     }
 
     fn id<'a>(&self, path: &'a str) -> Option<&'a str> {
@@ -206,7 +236,7 @@ impl Members {
 #[must_use = "dropping the membership leaves the group"]
 pub struct Membership {
     client: Client,
-    capacity: u32,
+    head: MemberHead,
     registration: Registration,
     guard: Guard,
 }
@@ -250,7 +280,7 @@ impl Membership {
     pub async fn update(&self, data: Bytes) -> Result<(), Error> {
         check_payload(&self.client, "the data", &data)?;
         self.check_membership()?;
-        let record = encode(&MemberHead { capacity: self.capacity }, &data);
+        let record = encode(&self.head, &data);
         in_turn(&self.client, self.path(), self.write(record)).await
     }
 
@@ -286,6 +316,12 @@ mod tests {
 
     #[test]
     fn member_keeps_its_stored_form() {
-        assert_stored(&MemberHead { capacity: 3 }, r#"{"capacity":3}"#);
+        assert_stored(&MemberHead::new(3), r#"{"capacity":3}"#);
+    }
+
+    #[test]
+    fn member_of_a_partitioner_keeps_its_stored_form() {
+        let head = MemberHead { capacity: 3, items_digest: Some("0f".to_owned()), even: true };
+        assert_stored(&head, r#"{"capacity":3,"items_digest":"0f","even":true}"#);
     }
 }

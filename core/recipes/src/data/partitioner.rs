@@ -1,48 +1,38 @@
 //! Distributes items across the live members of a group, with at most one owner per item.
 //!
 //! ```text
-//! <path>/members/<id>           ephemeral; a group member with its capacity
+//! <path>/members/<id>           ephemeral; a group member, with its capacity and its items' digest
 //! <path>/claims/<item>          ephemeral; holds the member's ID and a unique ID for the claim
 //! <path>/claims/<item>~<guid>   ephemeral; the claim's fence, which guarded writes check
 //! ```
 //!
 //! There is no coordinator. Each member computes its own share of the items from the member list.
-//! It uses rendezvous hashing, which respects capacities and moves as few items as possible. The
-//! member then claims each item in its share. If an item is still claimed, the member watches the
-//! claim's znode until the previous owner releases it.
+//! It uses rendezvous hashing, which respects capacities and moves as few items as possible, or the
+//! even division. The member then claims each item in its share. If an item is still claimed, the
+//! member watches the claim's znode until the previous owner releases it.
 //!
 //! Members can briefly disagree about the member list, so only the claim determines who owns an
 //! item. The fencing token of an item is the czxid of its claim.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+mod claims;
+mod division;
+mod owned;
+pub(crate) mod run;
 
-use bytes::Bytes;
-use futures::FutureExt;
-use futures::stream::{self, FuturesUnordered, StreamExt};
-use pinfold_client::ErrorCode::{NoNode, QuotaExceeded};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
 use pinfold_system::internal::lock;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use crate::base::bulk::window;
-use crate::base::events::EventQueue;
-use crate::base::guard::{wait_for_safety_margin, wait_for_session_lapse};
-use crate::base::retry::{Backoff, retry_on_disconnect};
-use crate::base::session::{
-    ErrorClass, claim_lost, classify, invalid_argument, wait_for_connection, wait_for_stop,
-    wait_for_watch,
-};
-use crate::base::znode::{create_path, none_if_missing, parent};
-use crate::data::group::{Group, GroupEvent, Members, Membership};
-use crate::data::rendezvous::owner_of;
-use crate::lock::claim::{Acquisition, EphemeralClaim};
-use crate::lock::hold::Hold;
-
-/// The maximum number of claims that are created or released concurrently.
-const MAX_CLAIMS_IN_FLIGHT: usize = 128;
+use crate::base::guard::wait_for_session_lapse;
+use crate::base::session::{ErrorClass, claim_lost, classify, invalid_argument};
+use crate::lock::hold::release_shared_claim;
+use claims::PartitionLoop;
+use division::Division;
+use owned::OwnedItems;
 
 /// A change in the set of items that a member owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +64,9 @@ pub enum PartitionEvent {
 /// All members must be started with the same items. Dropping the partitioner releases its items and
 /// leaves the group.
 ///
+/// Most programs should call [`Partitioner::run`]. The events of [`Partitioner::next`] suit one
+/// that handles all its items in a single loop.
+///
 /// If the session expires, the partitioner reports [`PartitionEvent::Lost`] for each of its items
 /// and rejoins in a new session. It stops when the client is closed or another client deletes its
 /// member znode.
@@ -102,7 +95,7 @@ pub enum PartitionEvent {
 #[derive(Debug)]
 #[must_use = "dropping the partitioner releases its items"]
 pub struct Partitioner {
-    events: Arc<EventQueue<PartitionEvent>>,
+    caller: Client,
     /// The token of the last gain that the application has read, by item. That is also the highest
     /// token, unless the servers have lost their data.
     received_tokens: Mutex<BTreeMap<String, i64>>,
@@ -112,63 +105,58 @@ pub struct Partitioner {
     task: Option<JoinHandle<Result<(), Error>>>,
 }
 
-/// The items that this member currently owns, by name.
-#[derive(Debug, Default)]
-struct OwnedItems {
-    entries: Mutex<BTreeMap<String, OwnedItem>>,
-    /// The items that were lost after they had been revoked, and whose release is still to come,
-    /// each with the token of the lost claim. This lock is only taken while `entries` is locked.
-    unreleased: Mutex<BTreeMap<String, i64>>,
+/// The options of a [`Partitioner`] that has yet to join its group.
+#[derive(Clone, Debug)]
+#[must_use = "the member joins its group only when `start` is called"]
+pub struct PartitionerBuilder {
+    client: Client,
+    path: String,
+    id: String,
+    items: Vec<String>,
+    capacity: u32,
+    even: bool,
 }
 
-#[derive(Debug)]
-struct OwnedItem {
-    hold: Arc<Hold>,
-    /// Whether [`PartitionEvent::Revoked`] has been emitted for the item.
-    revoked: bool,
-}
-
-impl OwnedItem {
-    /// Returns `true` if this is the claim with `token`. `None` matches any claim.
-    fn matches(&self, token: Option<i64>) -> bool {
-        token.is_none_or(|token| token == self.hold.token())
-    }
-}
-
-impl OwnedItems {
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, OwnedItem>> {
-        lock(&self.entries)
+impl PartitionerBuilder {
+    /// Sets the size of this member's share, relative to the other members. A member with a
+    /// capacity of 0 receives no items. The default is 1.
+    pub fn capacity(self, capacity: u32) -> PartitionerBuilder {
+        PartitionerBuilder { capacity, ..self }
     }
 
-    fn unreleased(&self) -> MutexGuard<'_, BTreeMap<String, i64>> {
-        lock(&self.unreleased)
+    /// Sets whether each member's share must be within one item of its exact proportion. The
+    /// default is `false`, which is only proportional on average, but moves fewer items.
+    ///
+    /// The option has no effect unless every member has it and lists the same items.
+    pub fn even(self, even: bool) -> PartitionerBuilder {
+        PartitionerBuilder { even, ..self }
     }
 
-    /// Removes an item that the application releases. Returns `None` if the release belongs to an
-    /// earlier claim, or if the item is not owned.
-    fn take_released(&self, item: &str, token: Option<i64>) -> Option<OwnedItem> {
-        let mut entries = self.entries();
-        let mut unreleased = self.unreleased();
-        let Some(entry) = entries.get(item).filter(|entry| entry.matches(token)) else {
-            // The release of an even earlier claim is not the one that is still to come.
-            if unreleased.get(item).is_some_and(|lost| token.is_none_or(|token| token >= *lost)) {
-                unreleased.remove(item);
+    /// Joins the group, like [`Partitioner::start`].
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Partitioner::start`].
+    pub async fn start(self) -> Result<Partitioner, Error> {
+        let PartitionerBuilder { client: caller, path, id, items, capacity, even } = self;
+        for item in &items {
+            let is_valid = !item.contains('/')
+                && pinfold_client::path::validate(&format!("{path}/claims/{item}")).is_ok();
+            if !is_valid {
+                return Err(invalid_argument(format!(
+                    "invalid item {item:?}: it must be a valid znode name"
+                )));
             }
-            return None;
-        };
-
-        let is_late = unreleased.remove(item).is_some() && !entry.revoked;
-        if is_late { None } else { entries.remove(item) }
-    }
-
-    /// Removes a lost item. Returns `None` if it has since been released or claimed again.
-    fn take_lost(&self, item: &str, token: i64) -> Option<OwnedItem> {
-        let mut entries = self.entries();
-        let entry = entries.get(item).filter(|entry| entry.hold.token() == token)?;
-        if entry.revoked {
-            self.unreleased().insert(item.to_owned(), token);
         }
-        entries.remove(item)
+
+        let division = Division::new(id, items, capacity, even);
+        let owned = Arc::new(OwnedItems::new());
+        let (partition_loop, membership) =
+            PartitionLoop::join(caller.living(), &path, division, owned.clone()).await?;
+
+        let (released, inbox) = mpsc::unbounded_channel();
+        let (stop, stopped) = watch::channel(false);
+        let task = Some(tokio::spawn(partition_loop.run(membership, inbox, stopped)));
+        Ok(Partitioner { caller, received_tokens: Mutex::default(), owned, released, stop, task })
     }
 }
 
@@ -181,7 +169,7 @@ impl Partitioner {
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if `id` or an item is not a valid znode name. Also returns the
-    /// errors of [`Group::join`].
+    /// errors of [`crate::Group::join`].
     pub async fn start(
         client: &Client,
         path: &str,
@@ -189,49 +177,24 @@ impl Partitioner {
         items: impl IntoIterator<Item = String>,
         capacity: u32,
     ) -> Result<Partitioner, Error> {
-        let mut items: Vec<String> = items.into_iter().collect();
-        items.sort_unstable();
-        items.dedup();
-        let claims = format!("{path}/claims");
-        for item in &items {
-            let is_valid = !item.contains('/')
-                && pinfold_client::path::validate(&format!("{claims}/{item}")).is_ok();
-            if !is_valid {
-                return Err(invalid_argument(format!(
-                    "invalid item {item:?}: it must be a valid znode name"
-                )));
-            }
-        }
-        let client = &client.living();
-        retry_on_disconnect(client, || create_path(client, &claims)).await?;
-        let group = Group::new(client.clone(), &format!("{path}/members"));
-        let membership = group.join(id, Bytes::new(), capacity).await?;
-        let members = group.watch()?;
-        // Load the full member list first. With a partial list, this member could try to claim
-        // every item.
-        while members.next().await.is_some_and(|event| event != GroupEvent::Initialized) {}
-        let events = Arc::new(EventQueue::new());
-        let owned = Arc::new(OwnedItems::default());
-        let (released, inbox) = mpsc::unbounded_channel();
-        let (stop, stopped) = watch::channel(false);
-        let partition_loop = PartitionLoop {
+        Partitioner::builder(client, path, id, items).capacity(capacity).start().await
+    }
+
+    /// Returns a builder for a member with further options, such as the even division.
+    pub fn builder(
+        client: &Client,
+        path: &str,
+        id: &str,
+        items: impl IntoIterator<Item = String>,
+    ) -> PartitionerBuilder {
+        PartitionerBuilder {
             client: client.clone(),
-            claims,
-            group,
+            path: path.to_owned(),
             id: id.to_owned(),
-            capacity,
-            items,
-            share: BTreeSet::new(),
-            claim_slots: Arc::new(Semaphore::new(window(client, MAX_CLAIMS_IN_FLIGHT))),
-            members,
-            events: Arc::clone(&events),
-            owned: Arc::clone(&owned),
-            pending_claims: BTreeMap::new(),
-            claiming: FuturesUnordered::new(),
-            losses: FuturesUnordered::new(),
-        };
-        let task = Some(tokio::spawn(partition_loop.run(membership, inbox, stopped)));
-        Ok(Partitioner { events, received_tokens: Mutex::default(), owned, released, stop, task })
+            items: items.into_iter().collect(),
+            capacity: 1,
+            even: false,
+        }
     }
 
     /// Waits for the next event. Returns `None` once the partitioner has stopped and all events
@@ -242,7 +205,7 @@ impl Partitioner {
                 lock(&self.received_tokens).insert(item.clone(), *token);
             }
         };
-        self.events.next_inspected(record_gain).await
+        self.owned.events.next_inspected(record_gain).await
     }
 
     fn received_token(&self, item: &str) -> Option<i64> {
@@ -251,9 +214,8 @@ impl Partitioner {
 
     /// Returns the items that this member owns, each with its fencing token.
     pub fn held(&self) -> Vec<(String, i64)> {
-        let entries = self.owned.entries();
-        let held = entries.iter().filter(|(_, entry)| entry.hold.is_held());
-        held.map(|(item, entry)| (item.clone(), entry.hold.token())).collect()
+        let held = self.owned.holds().into_iter().filter(|(_, hold)| hold.is_held());
+        held.map(|(item, hold)| (item, hold.token())).collect()
     }
 
     /// Releases an item, so that another member can claim it.
@@ -314,13 +276,13 @@ pub async fn release_partition(
     item: &str,
     token: Option<i64>,
 ) -> Result<(), Error> {
-    let Some(entry) = partitioner.owned.take_released(item, token) else { return Ok(()) };
+    let Some(hold) = partitioner.owned.take_released(item, token) else { return Ok(()) };
     // The send fails only if the background task has already stopped.
     let _ = partitioner.released.send(item.to_owned());
-    let client = entry.hold.client.clone();
+    let client = hold.client.clone();
     let released = tokio::select! {
         biased;
-        released = entry.hold.release_shared_claim() => released,
+        released = release_shared_claim(hold) => released,
         _ = wait_for_session_lapse(&client) => Ok(()),
     };
     match released {
@@ -340,300 +302,10 @@ pub async fn write_partition(
     token: Option<i64>,
     ops: Vec<MultiOp>,
 ) -> Result<Vec<MultiResult>, Error> {
-    let hold = match partitioner.owned.entries().get(item) {
-        Some(entry) if entry.matches(token) => Arc::clone(&entry.hold),
+    let hold = match partitioner.owned.hold(item) {
+        Some(hold) if token.is_none_or(|token| token == hold.token()) => hold,
         Some(_) => return Err(claim_lost(item, "the write belongs to an earlier ownership")),
         None => return Err(claim_lost(item, "this member does not own the item")),
     };
     hold.write(ops).await
-}
-
-/// The result of claiming an item.
-struct ItemClaim {
-    item: String,
-    /// `None` if the attempt was cancelled.
-    outcome: Option<Result<Hold, Error>>,
-}
-
-/// An item whose claim was lost.
-struct LostItem {
-    item: String,
-    /// The fencing token of the lost claim.
-    token: i64,
-    reason: String,
-}
-
-type Tasks<T> = FuturesUnordered<Pin<Box<dyn Future<Output = T> + Send>>>;
-
-struct PartitionLoop {
-    client: Client,
-    claims: String,
-    group: Group,
-    id: String,
-    capacity: u32,
-    items: Vec<String>,
-    /// The items that the latest member list assigns to this member.
-    share: BTreeSet<String>,
-    /// Limits the claims in flight, so that they do not delay the client's other calls.
-    claim_slots: Arc<Semaphore>,
-    members: Members,
-    events: Arc<EventQueue<PartitionEvent>>,
-    owned: Arc<OwnedItems>,
-    /// The items that are being claimed. Dropping an item's sender cancels the attempt.
-    pending_claims: BTreeMap<String, oneshot::Sender<()>>,
-    claiming: Tasks<ItemClaim>,
-    losses: Tasks<LostItem>,
-}
-
-impl PartitionLoop {
-    async fn run(
-        mut self,
-        mut membership: Membership,
-        mut released: mpsc::UnboundedReceiver<String>,
-        mut stopped: watch::Receiver<bool>,
-    ) -> Result<(), Error> {
-        let outcome = loop {
-            let error = tokio::select! {
-                biased;
-                () = wait_for_stop(&mut stopped) => break self.leave(membership).await,
-                error = self.maintain_share(&membership, &mut released) => error,
-            };
-            self.report_all_lost(&error);
-            if let Some(error) = self.members.error() {
-                break Err(error);
-            }
-            tokio::select! {
-                biased;
-                () = wait_for_stop(&mut stopped) => break Ok(()),
-                rejoined = self.rejoin(membership, error) => match rejoined {
-                    Ok(rejoined) => membership = rejoined,
-                    Err(error) => break Err(error),
-                }
-            }
-        };
-        self.events.close();
-        outcome
-    }
-
-    /// Claims and revokes items as this member's share changes. Runs until the membership ends, and
-    /// returns the error that ended it.
-    async fn maintain_share(
-        &mut self,
-        membership: &Membership,
-        released: &mut mpsc::UnboundedReceiver<String>,
-    ) -> Error {
-        let member_path = membership.path();
-        self.rebalance(member_path);
-        loop {
-            tokio::select! {
-                biased;
-                reason = membership.lost() => return claim_lost(member_path, reason),
-                Some(LostItem { item, token, reason }) = self.losses.next() => {
-                    self.handle_lost(&item, token, reason);
-                    self.start_claim(item, member_path);
-                }
-                Some(item) = released.recv() => self.start_claim(item, member_path),
-                Some(ItemClaim { item, outcome }) = self.claiming.next() => match outcome {
-                    Some(Ok(hold)) => self.handle_claimed(item, hold),
-                    Some(Err(error)) => return error,
-                    None => {}
-                },
-                event = self.members.next() => {
-                    if event.is_none() && let Some(error) = self.members.error() {
-                        return error;
-                    }
-                    while let Some(Some(_)) = self.members.next().now_or_never() {}
-                    self.rebalance(member_path);
-                }
-            }
-        }
-    }
-
-    /// Rejoins the group. This uses the current session if it is still alive, and a new session
-    /// otherwise.
-    ///
-    /// # Errors
-    /// Returns the error `lost` if another client deleted the member's znode. We treat such a
-    /// deletion as a deliberate removal from the group. Also returns any error from joining the
-    /// group.
-    async fn rejoin(&mut self, previous: Membership, lost: Error) -> Result<Membership, Error> {
-        // Otherwise the guard could delete the member's znode, which would look like a removal.
-        previous.stop_guard();
-        let mut backoff = Backoff::new();
-        let mut previous = Some(previous);
-        loop {
-            let joined = async {
-                wait_for_connection(&self.client).await?;
-                if let Some(previous) = &previous {
-                    let found = self.client.exists(previous.path()).await?;
-                    if found.is_none_or(|stat| stat.czxid != previous.token()) {
-                        return Ok(None);
-                    }
-                }
-                if let Some(previous) = previous.take() {
-                    previous.leave().await?;
-                }
-                let joined = self.group.join(&self.id, Bytes::new(), self.capacity).await?;
-                Ok::<_, Error>(Some(joined))
-            };
-            match joined.await {
-                Ok(joined) => return joined.ok_or(lost),
-                Err(error) if error.is(QuotaExceeded) => {
-                    backoff.wait_for_room("rejoin a partitioner's group", &error).await;
-                }
-                Err(error) => {
-                    if backoff.retry_across_sessions(&mut self.client, error).await? {
-                        // The old member znode was deleted when its session ended.
-                        previous = None;
-                    }
-                }
-            }
-        }
-    }
-
-    /// Starts claiming the items in this member's share, and revokes the items outside it.
-    fn rebalance(&mut self, member_path: &str) {
-        let members = self.members.now();
-        if !members.iter().any(|member| member.id == self.id) {
-            // The member znode was deleted. The membership guard will report the loss.
-            self.share.clear();
-            return;
-        }
-        let is_own = |item: &&String| {
-            let weights = members.iter().map(|member| (member.id.as_str(), member.capacity));
-            owner_of(item, weights) == Some(self.id.as_str())
-        };
-        self.share = self.items.iter().filter(is_own).cloned().collect();
-        self.pending_claims.retain(|item, _| self.share.contains(item));
-        for (item, entry) in self.owned.entries().iter_mut() {
-            if !self.share.contains(item) && !std::mem::replace(&mut entry.revoked, true) {
-                self.events.push(PartitionEvent::Revoked { item: item.clone() });
-            }
-        }
-        for item in self.share.clone() {
-            self.start_claim(item, member_path);
-        }
-    }
-
-    /// Starts claiming `item` if it is in this member's share, and is neither owned nor being
-    /// claimed.
-    fn start_claim(&mut self, item: String, member_path: &str) {
-        if !self.share.contains(&item)
-            || self.pending_claims.contains_key(&item)
-            || self.owned.entries().contains_key(&item)
-        {
-            return;
-        }
-        let (cancel, cancelled) = oneshot::channel::<()>();
-        self.pending_claims.insert(item.clone(), cancel);
-        let client = self.client.clone();
-        let slots = Arc::clone(&self.claim_slots);
-        let path = format!("{}/{item}", self.claims);
-        let owner = format!("{}\n", self.id);
-        let member_path = member_path.to_owned();
-        self.claiming.push(Box::pin(async move {
-            let claiming = claim(&client, &slots, &path, &member_path, &owner);
-            tokio::select! {
-                biased;
-                _ = cancelled => ItemClaim { item, outcome: None },
-                claimed = claiming => ItemClaim { item, outcome: Some(claimed) },
-            }
-        }));
-    }
-
-    fn handle_claimed(&mut self, item: String, hold: Hold) {
-        if self.pending_claims.remove(&item).is_none() {
-            return;
-        }
-        let token = hold.token();
-        let lost = hold.lost_owned();
-        let lost_item = item.clone();
-        self.losses
-            .push(Box::pin(async move { LostItem { item: lost_item, token, reason: lost.await } }));
-        let entry = OwnedItem { hold: Arc::new(hold), revoked: false };
-        self.owned.entries().insert(item.clone(), entry);
-        self.events.push(PartitionEvent::Gained { item, token });
-    }
-
-    fn handle_lost(&self, item: &str, token: i64, reason: String) {
-        let Some(entry) = self.owned.take_lost(item, token) else { return };
-        self.events.push(PartitionEvent::Lost { item: item.to_owned(), reason });
-        let client = self.client.clone();
-        tokio::spawn(async move {
-            wait_for_safety_margin(&client).await;
-            drop(entry);
-        });
-    }
-
-    /// Reports every item as lost. We try to release the claims in the background. If that fails,
-    /// the server releases them when the session ends.
-    fn report_all_lost(&mut self, error: &Error) {
-        self.pending_claims.clear();
-        self.claiming.clear();
-        let claim = |(item, entry): (&String, &OwnedItem)| (item.clone(), entry.hold.token());
-        let claims: Vec<_> = self.owned.entries().iter().map(claim).collect();
-        for (item, token) in claims {
-            self.handle_lost(&item, token, error.to_string());
-        }
-    }
-
-    /// Releases all claims, then leaves the group.
-    async fn leave(&mut self, membership: Membership) -> Result<(), Error> {
-        self.pending_claims.clear();
-        self.claiming.clear();
-        let entries = std::mem::take(&mut *self.owned.entries()).into_values();
-        let releases: Vec<_> = entries.map(|entry| entry.hold.release_shared_claim()).collect();
-        let concurrency = window(&self.client, MAX_CLAIMS_IN_FLIGHT);
-        let mut releases = stream::iter(releases).buffer_unordered(concurrency);
-        while let Some(released) = releases.next().await {
-            released?;
-        }
-        membership.leave().await
-    }
-}
-
-/// Claims an item, waiting until the current owner releases it.
-///
-/// If the server rejects the claim, this function retries indefinitely instead of failing. This
-/// way, one bad item cannot cause the member to lose its other items.
-async fn claim(
-    client: &Client,
-    slots: &Semaphore,
-    path: &str,
-    member: &str,
-    owner: &str,
-) -> Result<Hold, Error> {
-    let mut backoff = Backoff::new();
-    loop {
-        let slot = slots.acquire().await;
-        let attempt = EphemeralClaim::try_acquire(client, path, member, owner).await;
-        drop(slot);
-        let next = match attempt {
-            Ok(Acquisition::Acquired(claim)) => return Ok(Hold::from_claim(claim)),
-            Ok(Acquisition::Missing) => {
-                return Err(claim_lost(member, "the member's znode was removed"));
-            }
-            Ok(Acquisition::Taken) => wait_for_release(client, path).await,
-            Err(error) if error.is(NoNode) => {
-                // Another client deleted the parent of the claims.
-                retry_on_disconnect(client, || create_path(client, parent(path))).await
-            }
-            Err(error) => Err(error),
-        };
-        match next {
-            Err(error) if classify(&error) == ErrorClass::Rejected => {
-                tracing::warn!(%error, path, "cannot claim an item; retrying");
-                backoff.wait().await;
-            }
-            outcome => outcome?,
-        }
-    }
-}
-
-/// Waits until the claim at `path` changes, which may mean that it was released.
-async fn wait_for_release(client: &Client, path: &str) -> Result<(), Error> {
-    match none_if_missing(retry_on_disconnect(client, || client.get_watch(path)).await)? {
-        Some((_, _, watch)) => wait_for_watch(client, watch).await,
-        None => Ok(()),
-    }
 }

@@ -31,7 +31,7 @@ pub(crate) fn owner_of<'a>(
 ///
 /// We derive an exponentially distributed value with rate `weight`, and use its reciprocal as the
 /// score. As a result, a member's chance of having the highest score is proportional to its weight.
-fn score(item: &str, member: &str, weight: u32) -> f64 {
+pub(crate) fn score(item: &str, member: &str, weight: u32) -> f64 {
     // Map the top 53 bits to a value strictly between 0 and 1.
     let uniform = ((hash(item, member) >> 11) as f64 + 0.5) / (1u64 << 53) as f64;
     -f64::from(weight) / uniform.ln()

@@ -22,6 +22,9 @@ pub(crate) const STOP_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// The reason that a dismissed leader receives.
 pub const DISMISSED: &str = "the candidate is stopping";
 
+/// The reason that the remaining references to a released hold receive.
+const RELEASED: &str = "released";
+
 /// An acquired lock, semaphore lease, claim or leadership.
 ///
 /// The hold lasts until it is released, dropped or lost.
@@ -35,8 +38,8 @@ pub struct Hold {
     pub(super) guard: Arc<Guard>,
     /// Why the leader's work has given up a term that was not lost.
     pub(super) failure: Arc<OnceLock<String>>,
-    /// Whether the holder was told to stop, although it keeps its znode.
-    pub(super) is_dismissed: watch::Sender<bool>,
+    /// Why the holder was told to stop, although it keeps its znode.
+    dismissal: watch::Sender<Option<&'static str>>,
     /// The time of the first write after the dismissal.
     finishing_since: OnceLock<Instant>,
 }
@@ -52,7 +55,7 @@ enum Kind {
 #[derive(Debug)]
 pub(super) struct HoldStatus {
     guard: Weak<Guard>,
-    is_dismissed: watch::Receiver<bool>,
+    dismissal: watch::Receiver<Option<&'static str>>,
     loss: watch::Receiver<Option<String>>,
     failure: Arc<OnceLock<String>>,
 }
@@ -61,14 +64,15 @@ impl HoldStatus {
     pub(super) fn of(hold: &Hold) -> HoldStatus {
         HoldStatus {
             guard: Arc::downgrade(&hold.guard),
-            is_dismissed: hold.is_dismissed.subscribe(),
+            dismissal: hold.dismissal.subscribe(),
             loss: hold.guard.loss(),
             failure: hold.failure.clone(),
         }
     }
 
     pub(super) fn is_held(&self) -> bool {
-        self.guard.upgrade().is_some_and(|guard| guard.is_held()) && !*self.is_dismissed.borrow()
+        self.guard.upgrade().is_some_and(|guard| guard.is_held())
+            && self.dismissal.borrow().is_none()
     }
 
     /// Returns why the hold has ended, unless it was released on purpose.
@@ -86,7 +90,7 @@ impl Hold {
             token,
             guard: Arc::new(guard),
             failure: Arc::default(),
-            is_dismissed: watch::Sender::new(false),
+            dismissal: watch::Sender::new(None),
             finishing_since: OnceLock::new(),
         }
     }
@@ -149,7 +153,7 @@ impl Hold {
     /// `tickTime` times `syncLimit`. This can then return `true` although another client is already
     /// the holder, and only writes that use [`Hold::write`] or [`Hold::check`] are safe.
     pub fn is_held(&self) -> bool {
-        self.guard.is_held() && !*self.is_dismissed.borrow()
+        self.guard.is_held() && self.dismissal.borrow().is_none()
     }
 
     /// Waits until the holder must stop working, and returns the reason.
@@ -157,11 +161,31 @@ impl Hold {
     /// If the client loses contact, this completes before the server can grant the hold to another
     /// client. After the loss, every call returns immediately. This method is cancel safe.
     pub async fn lost(&self) -> String {
-        let mut is_dismissed = self.is_dismissed.subscribe();
+        let mut dismissal = self.dismissal.subscribe();
         tokio::select! {
             biased;
             reason = self.guard.lost() => reason,
-            _ = is_dismissed.wait_for(|is_dismissed| *is_dismissed) => DISMISSED.to_owned(),
+            Ok(reason) = dismissal.wait_for(Option::is_some) => {
+                reason.unwrap_or_default().to_owned()
+            }
+        }
+    }
+
+    /// Tells the holder to stop as if the hold were lost, but keeps its znode.
+    pub(crate) fn dismiss(&self, reason: &'static str) {
+        self.dismissal.send_modify(|first| _ = first.get_or_insert(reason));
+    }
+
+    /// Ends the hold although its znode may still exist. Later writes fail.
+    pub(crate) fn report_loss(&self, reason: String) {
+        self.guard.report_loss(reason);
+    }
+
+    /// Returns what the work of a `run` holds, for the log.
+    pub(super) fn subject(&self) -> &'static str {
+        match self.kind {
+            Kind::Contender(_) => "leadership",
+            Kind::Ephemeral(_) => "item",
         }
     }
 
@@ -177,17 +201,19 @@ impl Hold {
     /// Returns `CONNECTION_LOSS` if the connection drops, or if no server responds before the hold
     /// is lost. The write is not retried, and may have been applied.
     pub async fn write(&self, ops: Vec<MultiOp>) -> Result<Vec<MultiResult>, Error> {
-        // A dismissed leader may store the result of a step of any length. However, work that only
+        // A dismissed holder may store the result of a step of any length. However, work that only
         // ends when a write fails must end too.
-        if *self.is_dismissed.borrow()
+        let dismissal = *self.dismissal.borrow();
+        if let Some(reason) = dismissal
             && self.finishing_since.get_or_init(Instant::now).elapsed() >= STOP_GRACE_PERIOD
         {
+            let holder = if matches!(self.kind, Kind::Contender(_)) { "leader" } else { "owner" };
             tracing::warn!(
                 path = self.path,
-                "rejected a write, because the leader has kept writing for {} s after a stop",
+                "rejected a write, because the {holder} has kept writing for {} s after a stop",
                 STOP_GRACE_PERIOD.as_secs()
             );
-            return Err(claim_lost(&self.path, DISMISSED));
+            return Err(claim_lost(&self.path, reason));
         }
         if !self.guard.is_held() {
             return Err(claim_lost(&self.path, "the lock or claim is no longer held"));
@@ -221,26 +247,11 @@ impl Hold {
     /// Returns an error if the session ends, which also releases the hold.
     pub async fn release(mut self) -> Result<(), Error> {
         // A `HoldStatus` must see the end before a rival can.
-        self.is_dismissed.send_replace(true);
+        self.dismiss(RELEASED);
         self.guard.stop();
         match &mut self.kind {
             Kind::Contender(contender) => contender.withdraw().await,
             Kind::Ephemeral(claim) => claim.withdraw().await,
-        }
-    }
-
-    /// Releases a claim, even if a write in flight still has a reference to it. The session orders
-    /// the release after that write.
-    pub(crate) async fn release_shared_claim(self: Arc<Hold>) -> Result<(), Error> {
-        let shared = match Arc::try_unwrap(self) {
-            Ok(hold) => return hold.release().await,
-            Err(shared) => shared,
-        };
-        shared.guard.stop();
-        match &shared.kind {
-            Kind::Ephemeral(claim) => claim.delete_znodes().await,
-            // Dropping the last reference withdraws a contender.
-            Kind::Contender(_) => Ok(()),
         }
     }
 
@@ -263,5 +274,24 @@ impl Hold {
         if let Kind::Ephemeral(claim) = &mut self.kind {
             claim.mark_deleted();
         }
+    }
+}
+
+/// Releases a claim, even if its work or a write in flight still has a reference to it. The session
+/// orders the release after that write.
+///
+/// # Errors
+/// Returns the errors of [`Hold::release`].
+pub async fn release_shared_claim(hold: Arc<Hold>) -> Result<(), Error> {
+    let shared = match Arc::try_unwrap(hold) {
+        Ok(hold) => return hold.release().await,
+        Err(shared) => shared,
+    };
+    shared.dismiss(RELEASED);
+    shared.guard.stop();
+    match &shared.kind {
+        Kind::Ephemeral(claim) => claim.delete_znodes().await,
+        // Dropping the last reference withdraws a contender.
+        Kind::Contender(_) => Ok(()),
     }
 }

@@ -1,7 +1,8 @@
 //! Runs the application's work in one term after another.
 //!
 //! A binding must call the work on the application's thread, so it has a loop of its own. That loop
-//! takes its decisions from the functions of this module.
+//! takes its decisions from the functions of this module. So does a partitioner's run, for which
+//! each ownership of an item is a term.
 
 use std::future::pending;
 use std::pin::pin;
@@ -17,10 +18,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::retry::Backoff;
 use crate::lock::election::{LeaderElection, Leadership};
-use crate::lock::hold::{Hold, HoldStatus, STOP_GRACE_PERIOD};
+use crate::lock::hold::{DISMISSED, Hold, HoldStatus, STOP_GRACE_PERIOD};
 use crate::lock::terms::{OnExpiredClient, Terms, terms};
 
-/// The length below which a lost term delays the next campaign.
+/// The length below which a term that has ended on its own delays the next one.
 const SHORT_TERM: Duration = Duration::from_secs(1);
 
 impl LeaderElection {
@@ -109,14 +110,16 @@ impl LeaderElection {
 /// Logs each term that a run loses, and slows down a run whose terms keep failing at once.
 #[derive(Debug)]
 pub struct Losses {
-    latest: Option<LatestTerm>,
+    latest: Option<TermRecord>,
     backoff: Backoff,
 }
 
+/// What a run remembers of a term in order to account for its end.
 #[derive(Debug)]
-struct LatestTerm {
+pub(crate) struct TermRecord {
     status: HoldStatus,
     client: Client,
+    subject: &'static str,
     path: String,
     started_at: Instant,
 }
@@ -134,27 +137,47 @@ impl Losses {
     /// Returns the errors of [`Terms::next`].
     pub async fn next_term(&mut self, terms: &mut Terms) -> Result<Leadership, Error> {
         if let Some(term) = self.latest.take()
-            && let Some(reason) = term.loss()
+            && term.log_loss()
         {
-            tracing::warn!(path = term.path, reason, "lost the leadership");
-            if term.started_at.elapsed() < SHORT_TERM {
-                self.backoff.wait().await;
-            } else {
-                self.backoff.reset();
-            }
+            back_off(&mut self.backoff, term.age()).await;
         }
         let term = terms.next().await?;
-        self.latest = Some(LatestTerm {
-            status: HoldStatus::of(&term),
-            client: term.client.clone(),
-            path: term.path().to_owned(),
-            started_at: Instant::now(),
-        });
+        self.latest = Some(TermRecord::begin(&term));
         Ok(term)
     }
 }
 
-impl LatestTerm {
+/// Waits before the next term if the previous one had only a short `length`.
+pub(crate) async fn back_off(backoff: &mut Backoff, length: Duration) {
+    if length < SHORT_TERM {
+        backoff.wait().await;
+    } else {
+        backoff.reset();
+    }
+}
+
+impl TermRecord {
+    pub(crate) fn begin(term: &Hold) -> TermRecord {
+        TermRecord {
+            status: HoldStatus::of(term),
+            client: term.client.clone(),
+            subject: term.subject(),
+            path: term.path().to_owned(),
+            started_at: Instant::now(),
+        }
+    }
+
+    pub(crate) fn age(&self) -> Duration {
+        self.started_at.elapsed()
+    }
+
+    /// Logs the reason if the term was lost, and returns whether it was.
+    pub(crate) fn log_loss(&self) -> bool {
+        let Some(reason) = self.loss() else { return false };
+        tracing::warn!(path = self.path, reason, "lost the {}", self.subject);
+        true
+    }
+
     fn loss(&self) -> Option<String> {
         match self.client.state() {
             SessionState::Closed => None,
@@ -220,7 +243,7 @@ fn is_caused_by_outage_or_stop(term: &Hold, error: &WorkError<'_>) -> bool {
 
 /// Tells the leader's work to stop as if `term` were lost, but does not resign.
 pub fn dismiss(term: &Hold) {
-    term.is_dismissed.send_replace(true);
+    term.dismiss(DISMISSED);
 }
 
 /// Waits like [`Hold::lost`], but ignores a dismissal.
@@ -232,14 +255,15 @@ pub async fn wait_for_loss(hold: &Hold) -> String {
 pub fn log_overrun(term: &Hold) -> impl Future<Output = ()> + Send + use<> {
     let lost = term.lost_owned();
     let path = term.path().to_owned();
+    let subject = term.subject();
     async move {
         let reason = lost.await;
         sleep(STOP_GRACE_PERIOD).await;
         tracing::error!(
             path,
             reason,
-            "work is still running {} s after the leadership was lost; another process may hold \
-             it now",
+            "work is still running {} s after the {subject} was lost; another process may hold it \
+             now",
             STOP_GRACE_PERIOD.as_secs()
         );
     }
@@ -247,11 +271,17 @@ pub fn log_overrun(term: &Hold) -> impl Future<Output = ()> + Send + use<> {
 
 /// Resigns `term`. While the client is disconnected, the resignation continues in the background.
 pub async fn resign(term: Hold) {
-    let mut states = term.client.states();
+    let client = term.client.clone();
     // If the release fails or is interrupted, dropping the hold tries again and logs a rejection.
+    while_connected(&client, term.release()).await;
+}
+
+/// Awaits `release`, but drops it once `client` is not connected.
+pub(crate) async fn while_connected(client: &Client, release: impl Future) {
+    let mut states = client.states();
     tokio::select! {
         biased;
         _ = states.wait_for(|state| *state != SessionState::Connected) => {}
-        _ = term.release() => {}
+        _ = release => {}
     }
 }

@@ -43,6 +43,26 @@ pub fn terms(election: &LeaderElection, data: Bytes, on_expired_client: OnExpire
     Terms { election, data, caller, on_expired_client }
 }
 
+/// Waits until the session of a client without `renew_session` has expired, and returns the error
+/// of a run that therefore cannot `action`.
+pub(crate) fn wait_for_final_expiry(
+    client: &Client,
+    action: &'static str,
+) -> impl Future<Output = Error> + Send + use<> {
+    let renews = client.options().renew_session;
+    let mut states = client.states();
+    async move {
+        if renews || states.wait_for(|state| *state == SessionState::Expired).await.is_err() {
+            std::future::pending::<()>().await;
+        }
+        let message = format!(
+            "cannot {action}, because the client's session has expired; set renew_session \
+             (renewSession) to continue in a new session"
+        );
+        Error::new(ErrorCode::SessionExpired, message)
+    }
+}
+
 impl LeaderElection {
     /// Returns a [`Terms`] that campaigns for one term after another, switching to a new session
     /// when necessary. Most programs should use [`LeaderElection::run`] instead.
@@ -108,17 +128,13 @@ impl Terms {
     /// Returns `CLOSED` if the client was closed, and `AUTH_FAILED` if authentication failed. Also
     /// fails if the server rejects a request.
     pub async fn next(&mut self) -> Result<Leadership, Error> {
-        let mut states = self.caller.states();
         let policy = self.on_expired_client;
-        let expired =
-            async { states.wait_for(|state| *state == SessionState::Expired).await.is_ok() };
         let path = self.election.queue.path.clone();
+        let expired = wait_for_final_expiry(&self.caller, "lead");
         let term = tokio::select! {
             biased;
-            true = expired, if policy == OnExpiredClient::Fail => {
-                let message = "cannot lead, because the client's session has expired; set \
-                               renew_session (renewSession) to continue in a new session";
-                return Err(Error::new(ErrorCode::SessionExpired, message).with_path(path));
+            error = expired, if policy == OnExpiredClient::Fail => {
+                return Err(error.with_path(path));
             }
             term = self.campaign() => term?,
         };

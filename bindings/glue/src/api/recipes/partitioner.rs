@@ -6,6 +6,24 @@ const ITEM: Arg = arg("item", Kind::Text, "The name of the item.");
 const OPS: Arg = arg("ops", Kind::MultiOps, "The operations to apply, in order.");
 const TOKEN: Arg = arg("token", Kind::I64, "The token of the ownership that the call belongs to.");
 
+const START: &[Arg] = &[
+    PATH,
+    arg("id", Kind::Text, "The ID of this member, which must be unique within the group."),
+    arg(
+        "items",
+        Kind::TextList,
+        "The items to distribute. Each must be a valid znode name, and all members must \
+                 pass the same items.",
+    ),
+    opt(
+        "capacity",
+        Kind::U32,
+        Default::Number(1),
+        "The amount of work that this member can take, relative to the other members. A \
+                 member with capacity 0 receives no items.",
+    ),
+];
+
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "partitioner_start",
@@ -14,23 +32,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
               gains an item, must release an item or loses an item. If another member has the same \
               ID, the call waits until that member is gone, even if it belongs to this client. \
               After a session expires, the member rejoins in a new session.",
-        args: &[
-            PATH,
-            arg("id", Kind::Text, "The ID of this member, which must be unique within the group."),
-            arg(
-                "items",
-                Kind::TextList,
-                "The items to distribute. Each must be a valid znode name, and all members must \
-                 pass the same items.",
-            ),
-            opt(
-                "capacity",
-                Kind::U32,
-                Default::Number(1),
-                "The amount of work that this member can take, relative to the other members. A \
-                 member with capacity 0 receives no items.",
-            ),
-        ],
+        args: START,
         result: "recipe",
         errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
     },
@@ -73,8 +75,61 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
 ];
 
-/// The private operations with which a binding names the ownership that a call belongs to.
+/// The private operations with which a binding runs the work for each item, or names the ownership
+/// that a call belongs to.
 pub(super) static HOST_OPERATIONS: &[Operation] = &[
+    Operation {
+        name: "partitioner_start_even",
+        doc: "Works like `partitioner_start`, and asks for the even division.",
+        args: START,
+        result: "recipe",
+        errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
+    },
+    Operation {
+        name: "partitioner_run",
+        doc: "Begins a run, which replaces the events. From then on, `partitioner_close` only \
+              stops the run, and the binding must call `partitioner_end_run`.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["INVALID_ARGUMENT", "INVALID_HANDLE"],
+    },
+    Operation {
+        name: "partitioner_next_item",
+        doc: "Waits for an ownership whose work must be called. Returns the fields of a hold, then \
+              `item` and `check_path`, or null once the run has stopped. The hold accepts the \
+              operations of an election's term. It emits `partition_revoked` at a revocation or a \
+              stop, and `partition_lost` at a loss.",
+        args: &[RECIPE],
+        result: "record",
+        errors: &["INVALID_HANDLE", "SESSION_EXPIRED"],
+    },
+    Operation {
+        name: "partitioner_end_item",
+        doc: "Reports that the work of an ownership has ended, or was not called. This ends its \
+              hold, and lets the member release the item and claim it again.",
+        args: &[
+            RECIPE,
+            arg("hold", Kind::I64, "The handle that `partitioner_next_item` has returned."),
+            arg("has_failed", Kind::Bool, "Whether an error of the work stops the run."),
+        ],
+        result: "done",
+        errors: &[],
+    },
+    Operation {
+        name: "partitioner_stop",
+        doc: "Tells the work of all items to stop, and makes `partitioner_next_item` return null.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["INVALID_HANDLE"],
+    },
+    Operation {
+        name: "partitioner_end_run",
+        doc: "Releases all items and leaves the group, once all work has ended. It does not wait \
+              in an outage. If the partitioner had stopped on its own, it fails with the cause.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["CLAIM_LOST", "INVALID_HANDLE"],
+    },
     Operation {
         name: "partitioner_release_claim",
         doc: "Works like `partitioner_release`, for one ownership of the item.",

@@ -1,0 +1,307 @@
+//! Runs the application's work once for each ownership of an item.
+//!
+//! An ownership is treated like the term of an election, by the functions of `lock::run`. A binding
+//! calls the work on its own threads or tasks, so it drives a [`PartitionRun`] itself.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::panic::resume_unwind;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+
+use futures::FutureExt;
+use pinfold_client::{Client, Error};
+use pinfold_system::internal::lock;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::Partitioner;
+use super::owned::{NextCall, OwnedItems};
+use crate::base::retry::Backoff;
+use crate::base::session::invalid_argument;
+use crate::lock::hold::{Hold, release_shared_claim};
+use crate::lock::run::{TermRecord, WorkError, back_off, ends_term, log_overrun, while_connected};
+use crate::lock::terms::wait_for_final_expiry;
+
+impl Partitioner {
+    /// Calls `work` once for each ownership of an item, and spawns the future that it returns.
+    ///
+    /// The work must check [`Hold::is_held`] before each step, and return once that is `false`. If
+    /// the item was assigned to another member, [`Hold::write`] still stores the last step, and the
+    /// item is released when the work has returned. After a loss, the hold never writes again.
+    ///
+    /// If the work returns earlier, or fails because of an outage, its item is released and claimed
+    /// again. Two calls for one item never overlap. Dropping the future aborts all work.
+    ///
+    /// ```no_run
+    /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
+    /// use pinfold_client::MultiOp;
+    /// use pinfold_recipes::Partitioner;
+    ///
+    /// let items = (0..64).map(|i| format!("shard-{i}"));
+    /// let builder = Partitioner::builder(&client, "/shards", "server-1", items);
+    /// let partitioner = builder.even(true).start().await?;
+    /// partitioner
+    ///     .run(|item, hold| async move {
+    ///         while hold.is_held() {
+    ///             let path = format!("/offsets/{item}");
+    ///             hold.write(vec![MultiOp::Check { path, version: -1 }]).await?;
+    ///         }
+    ///         Ok(())
+    ///     })
+    ///     .await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Any other error of the work stops the run as in [`Partitioner::run_until`]. The first one is
+    /// returned, with the item in its message. Returns `SESSION_EXPIRED` if the session expires and
+    /// the client does not have `renew_session`, and otherwise the errors of [`Partitioner::close`].
+    ///
+    /// # Panics
+    /// If the work panics, the run stops and then resumes the panic.
+    pub async fn run<F>(self, work: impl FnMut(String, Arc<Hold>) -> F) -> Result<(), Error>
+    where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        self.run_until(pending::<()>(), work).await
+    }
+
+    /// Runs like [`Partitioner::run`] until `stop` completes, for example on a signal.
+    ///
+    /// A stop notifies the work of all items at once, waits for it, and then leaves the group.
+    /// [`Hold::write`] works until 5 seconds after its next call, so that each step can finish.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Partitioner::run`].
+    ///
+    /// # Panics
+    /// If the work panics, the run stops and then resumes the panic.
+    pub async fn run_until<F>(
+        self,
+        stop: impl Future,
+        mut work: impl FnMut(String, Arc<Hold>) -> F,
+    ) -> Result<(), Error>
+    where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        let run = PartitionRun::begin(&self)?;
+        let mut stop = pin!(stop);
+        let mut calls = JoinSet::new();
+
+        // The first failure, which is either an error or a panic.
+        let mut outcome = Ok(Ok(()));
+        while matches!(outcome, Ok(Ok(()))) {
+            tokio::select! {
+                biased;
+                _ = &mut stop => break,
+                Some(ended) = calls.join_next() => outcome = ended,
+                next = run.next() => match next {
+                    Ok(Some(ownership)) => {
+                        let working = work(ownership.item.clone(), ownership.hold.clone());
+                        calls.spawn(call(ownership, working));
+                    }
+                    Ok(None) => break,
+                    Err(error) => outcome = Ok(Err(error)),
+                },
+            }
+        }
+
+        run.stop();
+        while let Some(ended) = calls.join_next().await {
+            if matches!(outcome, Ok(Ok(()))) {
+                outcome = ended;
+            }
+        }
+        let left = end_partition_run(self).await;
+        match outcome {
+            Ok(worked) => worked.and(left),
+            Err(error) => match error.try_into_panic() {
+                Ok(panic) => resume_unwind(panic),
+                // Only a runtime that shuts down cancels a call.
+                Err(_) => left,
+            },
+        }
+    }
+}
+
+/// Awaits the work of one ownership, and returns the error with which it ends the run, if any.
+async fn call(
+    ownership: Ownership,
+    working: impl Future<Output = Result<(), Error>>,
+) -> Result<(), Error> {
+    let overrun = log_overrun(&ownership.hold).then(|()| pending());
+    let result = tokio::select! {
+        biased;
+        result = working => result,
+        never = overrun => never,
+    };
+
+    if let Err(error) = result
+        && !ends_term(&ownership.hold, &WorkError::from(&error))
+    {
+        let error = name_item(&error, &ownership.item);
+        ownership.fail();
+        return Err(error);
+    }
+    ownership.finish().await;
+    Ok(())
+}
+
+fn name_item(error: &Error, item: &str) -> Error {
+    let message = format!("the work for the item {item:?} failed: {}", error.message());
+    let named = Error::new(error.kind(), message);
+    let named = named.with_outcome(error.outcome()).with_op_index(error.op_index());
+    match error.path() {
+        Some(path) => named.with_path(path),
+        None => named,
+    }
+}
+
+/// The source of the ownerships for which a run calls its work. Dropping it stops the run.
+#[derive(Debug)]
+pub struct PartitionRun {
+    shared: Arc<Shared>,
+    /// The application's client, which may stay in a session that the partitioner has left.
+    caller: Client,
+}
+
+/// What a run shares with its ownerships.
+#[derive(Debug)]
+struct Shared {
+    owned: Arc<OwnedItems>,
+    /// Asks the partitioner's task to claim an item again. It is closed when that task has ended.
+    released: mpsc::UnboundedSender<String>,
+    /// The backoff of each item whose latest ownerships were short.
+    backoffs: Mutex<BTreeMap<String, Backoff>>,
+}
+
+impl PartitionRun {
+    /// Takes over the claims of `partitioner`, which then emits no further events.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if the partitioner already has a run.
+    pub fn begin(partitioner: &Partitioner) -> Result<PartitionRun, Error> {
+        if !partitioner.owned.begin_run() {
+            return Err(invalid_argument("the partitioner is already running"));
+        }
+        let shared = Shared {
+            owned: partitioner.owned.clone(),
+            released: partitioner.released.clone(),
+            backoffs: Mutex::default(),
+        };
+        Ok(PartitionRun { shared: Arc::new(shared), caller: partitioner.caller.clone() })
+    }
+
+    /// Waits for an ownership whose work must be called. This method is cancel safe.
+    ///
+    /// Returns `None` once the run or the partitioner has stopped. The caller must then wait for
+    /// its work, and call [`end_partition_run`].
+    ///
+    /// # Errors
+    /// Returns `SESSION_EXPIRED` if the session expires and the client does not have
+    /// `renew_session`. The run has then stopped too.
+    pub async fn next(&self) -> Result<Option<Ownership>, Error> {
+        tokio::select! {
+            biased;
+            error = wait_for_final_expiry(&self.caller, "work on items") => {
+                self.stop();
+                Err(error)
+            }
+            () = self.shared.released.closed() => Ok(None),
+            ownership = self.next_ready() => Ok(ownership),
+        }
+    }
+
+    async fn next_ready(&self) -> Option<Ownership> {
+        let owned = &self.shared.owned;
+        loop {
+            let changed = owned.run_changed.notified();
+            match owned.next_call() {
+                NextCall::Begin(item, hold) => {
+                    let record = TermRecord::begin(&hold);
+                    return Some(Ownership { item, hold, record, run: self.shared.clone() });
+                }
+                NextCall::Wait => changed.await,
+                NextCall::Stop => return None,
+            }
+        }
+    }
+
+    /// Tells the work of all items to stop, and makes [`PartitionRun::next`] return `None`.
+    pub fn stop(&self) {
+        self.shared.owned.stop_run();
+    }
+}
+
+impl Drop for PartitionRun {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// One claim of an item, from the call of its work until that work has ended.
+#[derive(Debug)]
+pub struct Ownership {
+    /// The name of the item.
+    pub item: String,
+    /// The claim that the work receives.
+    pub hold: Arc<Hold>,
+    record: TermRecord,
+    run: Arc<Shared>,
+}
+
+impl Ownership {
+    /// Releases the item after its work has ended, and lets the member claim it again.
+    pub async fn finish(self) {
+        let Ownership { item, hold, record, run } = self;
+        let length = record.age();
+        record.log_loss();
+
+        // The release is cheapest with the last reference to the hold.
+        let finished = run.owned.take_finished(&item, hold.token());
+        let client = hold.client.clone();
+        drop(hold);
+        let is_revoked = finished.as_ref().is_some_and(|entry| entry.is_revoked);
+        if let Some(entry) = finished {
+            while_connected(&client, release_shared_claim(entry.hold)).await;
+        }
+
+        tokio::spawn(async move {
+            let latest = lock(&run.backoffs).remove(&item);
+            if !is_revoked {
+                let mut backoff = latest.unwrap_or_else(Backoff::new);
+                back_off(&mut backoff, length).await;
+                lock(&run.backoffs).insert(item.clone(), backoff);
+            }
+            run.owned.set_idle(&item);
+            // The send fails only if the partitioner has stopped.
+            let _ = run.released.send(item);
+        });
+    }
+
+    /// Stops the run, because the work has failed for a reason other than a loss or an outage. The
+    /// item is released when the member leaves.
+    pub fn fail(self) {
+        tracing::error!(
+            item = self.item,
+            path = self.hold.path(),
+            "the work for an item has failed; stopping the partitioner"
+        );
+        self.run.owned.stop_run();
+    }
+}
+
+/// Releases all items and leaves the group, after all work of a run has ended. While the client is
+/// disconnected, this continues in the background.
+///
+/// # Errors
+/// If the partitioner had already stopped, returns the cause.
+pub async fn end_partition_run(partitioner: Partitioner) -> Result<(), Error> {
+    if partitioner.released.is_closed() {
+        return partitioner.close().await;
+    }
+    let client = partitioner.caller.living();
+    while_connected(&client, partitioner.close()).await;
+    Ok(())
+}
