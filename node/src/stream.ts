@@ -53,6 +53,12 @@ export class EventStream<T> implements AsyncIterableIterator<T> {
     this.#error = error;
   }
 
+  /** @internal Replaces all events with `error`. */
+  protected discard(error: unknown): void {
+    this.#arrived = [];
+    this.end(error);
+  }
+
   /** The next event; `done` after the end. Rejects once if the session ended instead. */
   next(): Promise<IteratorResult<T>> {
     const event = this.#arrived.shift();

@@ -262,7 +262,17 @@ def persistent_node(
     client: Client, path: str, data: bytes = b"", mode: CreateMode = CreateMode.EPHEMERAL
 ) -> Reply[PersistentNode]: ...
 
+class _Ownership(Term, Hold): ...
+
 class Partitioner(_RecipeStream[RecipeEvent], _recipes.Partitioner):
+    def run(  # sync
+    async def run(  # asyncio
+        self,
+        work: Callable[[str, _Ownership], object],  # sync
+        work: Callable[[str, _Ownership], Awaitable[object]],  # asyncio
+        *,
+        stop_on_signals: bool = False,
+    ) -> None: ...
     def close(self, timeout: float | None = None) -> Reply[None]: ...
     def held(self) -> Reply[list[Partition]]: ...
     def release(self, item: str) -> Reply[None]: ...
@@ -277,6 +287,8 @@ def partitioner(
     items: Iterable[str],
     capacity: int = 1,
     timeout: float | None = None,
+    *,
+    even: bool = False,
 ) -> Reply[Partitioner]: ...
 
 class Queue(_recipes.Queue):

@@ -1,8 +1,6 @@
-import { isMainThread } from "node:worker_threads";
 import type { DataLike } from "../argument";
 import * as argument from "../argument";
 import type { Client } from "../client";
-import { onFirstSignal } from "../host/signals";
 import { cancelled, Inbox, SIGNAL } from "../inbox";
 import { jsonable } from "../json";
 import type { NativeValue } from "../native";
@@ -13,6 +11,7 @@ import { end, follow } from "./followed";
 import { ACQUIRE, type AcquireOptions } from "./hold";
 import { Leadership, LoopTerm, Term } from "./leadership";
 import { type ListenerOptions, listenTo, type StateWatch } from "./state-watch";
+import { checkStopOptions, STOP, type StopOptions, stoppable } from "./stopping";
 
 /** Options of `LeaderElection`. */
 export interface ElectionOptions {
@@ -28,19 +27,12 @@ export interface ElectionOptions {
 const ELECTION: argument.Names<ElectionOptions> = { layout: 1, priority: 1 };
 
 /** Options of `LeaderElection.run`. */
-export interface LeadOptions {
+export interface LeadOptions extends StopOptions {
   /** The data that identifies this candidate to other clients. Default: none. */
   readonly data?: DataLike | undefined;
-  /** Stops `run` when it aborts. */
-  readonly signal?: AbortSignal | undefined;
-  /**
-   * Whether SIGINT and SIGTERM stop `run`, which must then be called on the main thread. A signal
-   * that comes over a second after the first has its usual effect. Default: false.
-   */
-  readonly stopOnSignals?: boolean | undefined;
 }
 
-const LEAD: argument.Names<LeadOptions> = { ...ACQUIRE, stopOnSignals: 1 };
+const LEAD: argument.Names<LeadOptions> = { ...ACQUIRE, ...STOP };
 
 // Unlike a member of the class, this one can be overridden by both a field and an accessor.
 export interface LeaderElection {
@@ -104,30 +96,21 @@ export class LeaderElection {
     options?: LeadOptions,
   ): Promise<Result | undefined> {
     argument.callback("work", work);
-    const { data, signal, stopOnSignals = false } = argument.options("options", options, LEAD);
-    if (argument.bool("stopOnSignals", stopOnSignals) && !isMainThread) {
-      throw argument.invalid("stopOnSignals only works on the main thread; pass a signal instead");
-    }
-    if (argument.signal("options.signal", signal)?.aborted) return undefined;
-    const stopping = new AbortController();
-    const stop = (): void => stopping.abort();
-    const ignoreSignals = stopOnSignals ? onFirstSignal(stop) : undefined;
-    signal?.addEventListener("abort", stop);
-    try {
-      for await (const term of this.#terms("election_run", Term, data, stopping.signal)) {
+    const given = argument.options("options", options, LEAD);
+    checkStopOptions(given);
+    if (given.signal?.aborted) return undefined;
+    return stoppable(given, async (stopping) => {
+      for await (const term of this.#terms("election_run", Term, given.data, stopping)) {
         if (!term.isHeld) continue;
         try {
           const result = await work(term);
-          if (stopping.signal.aborted || !term.wasCutShort) return result;
+          if (stopping.aborted || !term.wasCutShort) return result;
         } catch (error) {
           if (!term.isEndedBy(error)) throw error;
         }
       }
       return undefined;
-    } finally {
-      ignoreSignals?.();
-      signal?.removeEventListener("abort", stop);
-    }
+    });
   }
 
   /**

@@ -129,8 +129,10 @@ export abstract class Held {
   }
 
   readonly #sink: RecipeSink = {
-    event: ({ kind, reason }: RecipeEvent) =>
-      kind === "ended" ? this.abort(reason || "it has ended") : this.lose(reason),
+    event: ({ kind, reason }: RecipeEvent) => {
+      if (kind === "ended" || kind === "partition_revoked") this.abort(reason || "it has ended");
+      else this.lose(reason);
+    },
     closing: () => this.lose("the client was closed"),
     end: () => this.lose("the client was closed"),
   };

@@ -6,7 +6,10 @@ import type { NativeValue } from "../native";
 import * as record from "../record";
 import type { Partition } from "../vocabulary";
 import type { PartitionEvent } from "./events";
-import { Followed } from "./followed";
+import { end, Followed } from "./followed";
+import type { Hold } from "./hold";
+import { PartitionRun } from "./partition-run";
+import { checkStopOptions, STOP, type StopOptions, stoppable } from "./stopping";
 
 /** Options of `Partitioner.start`. */
 export interface PartitionerOptions {
@@ -16,17 +19,25 @@ export interface PartitionerOptions {
   readonly items: readonly string[];
   /** How much this member can take, compared with the others; 0 takes nothing. Default: 1. */
   readonly capacity?: number | undefined;
+  /**
+   * Whether each share is within one item of its exact proportion. This moves more items, and has
+   * no effect unless every member has it. Default: false.
+   */
+  readonly even?: boolean | undefined;
   /** Ends the wait for another member that has the name: the promise rejects with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
-const START: argument.Names<PartitionerOptions> = { id: 1, items: 1, capacity: 1, signal: 1 };
+const EVENTS_BESIDE_RUN = "cannot read a partitioner's events beside run()";
+
+const START: argument.Names<PartitionerOptions> = { id: 1, items: 1, capacity: 1, even: 1, signal: 1 };
 
 /**
- * This member's part in spreading items over the live members of a group, and a stream of what it
- * is told about an `item`: `partition_gained`, begin, with the fencing `token`;
- * `partition_revoked`, come to an end with it, then `release` it; `partition_lost`, stop at once.
- * When its session ends it has lost all items, and goes on in the next one.
+ * A member of a group that divides items among its members. Most programs call `run`.
+ *
+ * Without `run`, it is a stream of events. Start the work on an `item` at `partition_gained`. At
+ * `partition_revoked`, finish that work and `release` the item. At `partition_lost`, stop at once.
+ * After an expiry, the member rejoins in a new session.
  *
  * `write` and `release` apply to the ownership of the item's last `partition_gained` that the
  * stream has returned, or to the current ownership if there was none.
@@ -34,6 +45,7 @@ const START: argument.Names<PartitionerOptions> = { id: 1, items: 1, capacity: 1
 export class Partitioner extends Followed {
   /** The token of each item's last gain that the application has read. */
   readonly #tokens = new Map<string, bigint>();
+  #hasRun = false;
 
   /** Use `Partitioner.start`. */
   private constructor(inbox: Inbox, value: NativeValue) {
@@ -49,6 +61,8 @@ export class Partitioner extends Followed {
     path: string,
     options: PartitionerOptions,
   ): Promise<Partitioner> {
+    const { even = false } = argument.options("options", options, START);
+    const operation = argument.bool("even", even) ? "partitioner_start_even" : "partitioner_start";
     const args = ({ id, items, capacity = 1 }: Partial<PartitionerOptions>): unknown[] => [
       argument.text("path", path),
       argument.text("id", id),
@@ -57,10 +71,46 @@ export class Partitioner extends Followed {
     ];
     const inbox = Inbox.of(client);
     const decode = (value: NativeValue): Partitioner => new Partitioner(inbox, value);
-    return inbox.recipe("partitioner_start", args, decode, options, START);
+    return inbox.recipe(operation, args, decode, options, START);
+  }
+
+  /**
+   * Calls `work` once for each ownership of an item.
+   *
+   * `work` must check `hold.isHeld` before each step, and settle once `hold.signal` aborts. A
+   * revoked item accepts `hold.write` until `work` has settled, and is only then released.
+   *
+   * If `work` resolves earlier, or rejects because of an outage, its item is released and claimed
+   * again. Two calls for one item never overlap. A stop aborts the signals of all items, waits for
+   * their work, and leaves the group. Any other error stops the run too, which then rejects with
+   * the first one. The error's stack names the item.
+   *
+   * The member has left its group when this method settles, so call it only once. Events cannot be
+   * read beside it, and `close` only stops it. It rejects with SESSION_EXPIRED if the session
+   * expires on a client without `renewSession`, and with CLAIM_LOST if another client deletes this
+   * member's znode.
+   */
+  async run(work: (item: string, hold: Hold) => unknown, options?: StopOptions): Promise<void> {
+    if (this.#hasRun) throw argument.invalid("run() can be called only once for a partitioner");
+    this.#hasRun = true;
+    this.#tokens.clear();
+    this.discard(argument.invalid(EVENTS_BESIDE_RUN));
+
+    let given: StopOptions;
+    try {
+      argument.callback("work", work);
+      given = argument.options("options", options, STOP);
+      checkStopOptions(given);
+    } catch (error) {
+      await end(this.inbox, this.recipe, "partitioner_end_run");
+      throw error;
+    }
+    const run = new PartitionRun(this.inbox, this.recipe, work);
+    return stoppable(given, (stopping) => run.serve(stopping));
   }
 
   override async next(): Promise<IteratorResult<PartitionEvent>> {
+    if (this.#hasRun) throw argument.invalid(EVENTS_BESIDE_RUN);
     const result = (await super.next()) as IteratorResult<PartitionEvent>;
     if (!result.done && result.value.kind === "partition_gained") {
       this.#tokens.set(result.value.item, result.value.token);

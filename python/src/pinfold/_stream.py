@@ -6,6 +6,7 @@ import asyncio
 import queue
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 from ._client.backlog import Backlog
@@ -57,6 +58,14 @@ class Stream(Generic[T]):
         """After the events that are there, the iterator ends, or raises ``error``."""
         self._end = self._end or _End(error)
         self._queue.put(self._end)
+
+    def _discard(self, error: Exception) -> None:
+        """Replaces all events, and any earlier end, with ``error``."""
+        self._end = None
+        with suppress(queue.Empty):
+            while True:
+                self._queue.get_nowait()
+        self.end(error)
 
     @property
     def has_ended(self) -> bool:
@@ -136,6 +145,12 @@ class AsyncStream(Generic[T]):
         """After the events that are there, the iterator ends, or raises ``error``."""
         self._end = self._end or _End(error)
         self._wake()
+
+    def _discard(self, error: Exception) -> None:
+        """Replaces all events, and any earlier end, with ``error``."""
+        self._end = None
+        self._events.clear()
+        self.end(error)
 
     @property
     def has_ended(self) -> bool:

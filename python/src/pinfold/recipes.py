@@ -32,6 +32,7 @@ from ._recipes import (
 from ._recipes.election import Candidate
 from ._recipes.followed import STOPPED
 from ._recipes.listener import OnError
+from ._recipes.partition_run import Ownership, ThreadedCalls
 from ._recipes.tasks.coroutines import CoroutineRunner
 from ._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS, run_blocking
 from ._stream import Stream
@@ -464,9 +465,48 @@ def persistent_node(
     return _recipes.start_persistent_node(client, PersistentNode, path, data, mode)
 
 
+class _Ownership(Term, Hold, Ownership):
+    """The hold that the work of :meth:`Partitioner.run` receives."""
+
+    def wait_lost(self, timeout: float | None = None) -> bool:
+        """Waits until the work must stop, or for ``timeout`` seconds. Returns whether it must."""
+        # A slow callback must not delay this notice, so we wait in the native module.
+        if seconds(timeout) != 0:
+            with suppress(Error):
+                op = Op.recipe("election_wait_lost", self._recipe)
+                self._client._submit(op, timeout=timeout)
+        return self._was_cut_short
+
+
 class Partitioner(_RecipeStream, _recipes.Partitioner):
-    """This member's part in spreading items over a group, and an iterator over what it gains, is
-    to release and has lost. Made by :func:`partitioner`."""
+    """A member of a group that divides items among its members. :func:`partitioner` returns it.
+
+    Call :meth:`run`, or iterate over the events that report the gained, revoked and lost items.
+    """
+
+    def run(
+        self, work: Callable[[str, _Ownership], object], *, stop_on_signals: bool = False
+    ) -> None:
+        """Calls ``work(item, hold)`` on a new thread for each ownership of an item.
+
+        ``work`` must check ``hold.held`` before each step, and return once it is false. A revoked
+        item accepts ``hold.write`` until ``work`` has returned, and is only then released.
+
+        If ``work`` returns earlier, or raises because of an outage, its item is released and
+        claimed again. Two calls for one item never overlap. Any other error stops the run like
+        :meth:`stop`, and the first one is raised with a note that names the item.
+
+        The member has left its group when this method returns or raises, so call it only once.
+        Events cannot be read beside it, and :meth:`close` only stops it.
+
+        :param stop_on_signals: Whether SIGINT and SIGTERM stop this call, as for
+            :meth:`LeaderElection.run`.
+        :raises SessionExpiredError: If the session expires on a client without ``renew_session``.
+        :raises ClaimLostError: If another client deletes this member's znode.
+        """
+        if (run := self._create_run(_Ownership)) is not None:
+            with run.stoppable(work, stop_on_signals):
+                ThreadedCalls(run, work).serve()
 
 
 def partitioner(
@@ -476,11 +516,18 @@ def partitioner(
     items: Iterable[str],
     capacity: int = 1,
     timeout: float | None = None,
+    *,
+    even: bool = False,
 ) -> Any:
-    """Takes part as ``id`` in spreading ``items``, the same for all, over the live members of a
-    group, and gives the :class:`Partitioner`. ``capacity`` is how much it can take, compared with
-    the others."""
-    return _recipes.start_partitioner(client, Partitioner, path, id, items, capacity, timeout)
+    """Joins the group at ``path`` as ``id``, and returns the :class:`Partitioner`.
+
+    :param items: The items to divide. All members must list the same ones.
+    :param capacity: The size of this member's share, relative to the other members.
+    :param even: Whether each share is within one item of its exact proportion. This moves more
+        items, and has no effect unless every member has it.
+    """
+    options = (capacity, timeout, even)
+    return _recipes.start_partitioner(client, Partitioner, path, id, items, *options)
 
 
 class Consumption(_ContextManager, _recipes.Consumption):

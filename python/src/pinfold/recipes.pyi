@@ -305,7 +305,15 @@ def persistent_node(
     client: Client, path: str, data: bytes = b"", mode: CreateMode = CreateMode.EPHEMERAL
 ) -> PersistentNode: ...
 
+class _Ownership(Term, Hold): ...
+
 class Partitioner(_RecipeStream[RecipeEvent], _recipes.Partitioner):
+    def run(
+        self,
+        work: Callable[[str, _Ownership], object],
+        *,
+        stop_on_signals: bool = False,
+    ) -> None: ...
     def close(self, timeout: float | None = None) -> None: ...
     def held(self) -> list[Partition]: ...
     def release(self, item: str) -> None: ...
@@ -320,6 +328,8 @@ def partitioner(
     items: Iterable[str],
     capacity: int = 1,
     timeout: float | None = None,
+    *,
+    even: bool = False,
 ) -> Partitioner: ...
 
 class Queue(_recipes.Queue):

@@ -14,7 +14,6 @@ use super::lock::{Held, Resource};
 use super::running::{AnyRunning, Recipe};
 use super::{Recipes, not_implemented};
 use crate::argument::RecipeCall;
-use crate::error::code;
 use crate::value::{Field, Record};
 use crate::{Error, RecipeEvent, RecipeEventKind as Kind, Value};
 
@@ -25,12 +24,6 @@ struct Member {
     /// The ownerships whose work has not ended, by the handle of their hold. A loss ends that
     /// handle, but the item must not be claimed again while its work is running.
     ownerships: Mutex<FxHashMap<u64, Ownership>>,
-}
-
-impl Member {
-    fn run(&self) -> Result<&PartitionRun, Error> {
-        self.run.get().ok_or_else(|| Error::new(code::INVALID_HANDLE, "the partitioner has no run"))
-    }
 }
 
 impl Recipe for Member {
@@ -71,8 +64,7 @@ impl Recipes {
             "next_item" => self.next_item(ticket, call.handle()?).await,
             "end_item" => self.end_item(call).await,
             "stop" => {
-                let recipe = call.handle()?;
-                self.find::<Member>(recipe)?.borrow(recipe).await?.run()?.stop();
+                self.stop_run(call.handle()?);
                 Ok(Value::Done)
             }
             "end_run" => {
@@ -99,11 +91,16 @@ impl Recipes {
 
     /// Leaves the group. If a run's work still uses the items, this only stops that run.
     async fn close_member(&self, recipe: u64) -> Result<Value, Error> {
-        let stop_run = |member: &Member| member.run.get().map(PartitionRun::stop);
-        match self.find::<Member>(recipe)?.try_inspect(stop_run).flatten() {
-            Some(()) => Ok(Value::Done),
-            None => self.stop::<Member>(recipe).await,
-        }
+        if self.stop_run(recipe) { Ok(Value::Done) } else { self.stop::<Member>(recipe).await }
+    }
+
+    /// Stops the run of a member. Returns `false` if it has none, or has left its group.
+    fn stop_run(&self, recipe: u64) -> bool {
+        self.with_member(recipe, |member| member.run.get().map(PartitionRun::stop)).is_some()
+    }
+
+    fn with_member<R>(&self, recipe: u64, inspect: impl FnOnce(&Member) -> Option<R>) -> Option<R> {
+        self.find::<Member>(recipe).ok()?.try_inspect(inspect)?
     }
 
     async fn begin_run(&self, recipe: u64) -> Result<Value, Error> {
@@ -121,7 +118,8 @@ impl Recipes {
     /// Waits for the next ownership of a run, and registers its hold under `ticket`.
     async fn next_item(&self, ticket: u64, recipe: u64) -> Result<Value, Error> {
         let next = async |member: &Member| {
-            let Some(ownership) = member.run()?.next().await? else { return Ok(Value::Null) };
+            let run = member.run.get().ok_or_else(|| Error::invalid_handle(recipe, "a run"))?;
+            let Some(ownership) = run.next().await? else { return Ok(Value::Null) };
             let hold = ownership.hold.clone();
             let mut fields = vec![
                 ("recipe", Field::Handle(ticket)),
@@ -145,11 +143,9 @@ impl Recipes {
         let recipe = call.handle()?;
         let hold = call.number("hold")?.cast_unsigned();
         let has_failed = call.boolean("has_failed")?;
-        let take = |member: &Member| lock(&member.ownerships).remove(&hold);
-        let ownership =
-            self.find::<Member>(recipe).ok().and_then(|member| member.try_inspect(take));
 
-        let mut ownership = ownership.flatten();
+        let mut ownership =
+            self.with_member(recipe, |member| lock(&member.ownerships).remove(&hold));
         if let Some(failed) = ownership.take_if(|_| has_failed) {
             failed.fail();
         }

@@ -18,6 +18,7 @@ mod data {
     mod counter;
     mod group;
     mod partition_ownership;
+    mod partition_run;
     mod partitioner;
     mod persistent_node;
     mod tree;

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import threading
-import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 from .. import _conversion as to
@@ -27,20 +25,16 @@ from .._vocabulary import (
 )
 from ..errors import Error
 from .followed import Followed, follow
-from .given import ScopeFactory, check_function, own_client
+from .given import ScopeFactory, own_client
 from .held import Acquisition, Hold, Scope
 from .listener import OnError
-from .tasks.signals import on_signal
+from .stopping import check_run, stopping_on_signals
 
 if not TYPE_CHECKING:
     from .overridable import overridable_property
 else:
     # mypy allows both an assignment to this kind of property and a read-only override.
     from functools import cached_property as overridable_property
-
-_SIGNAL_WINDOW_SECONDS = 1.0
-"""How long further signals count as the first. A parent process may forward a signal that the whole
-process group has received."""
 
 _ABORTED_IO = (BrokenPipeError, ConnectionAbortedError, ConnectionResetError)
 
@@ -115,19 +109,13 @@ class LeaderElection(ScopeFactory):
     @contextmanager
     def _stoppable(self, work: object, stop_on_signals: bool) -> Iterator[Candidate]:
         """Validates the arguments of :meth:`run`, and provides the candidate for that call."""
-        check_function(self._client, "work", work)
-        if stop_on_signals and threading.current_thread() is not threading.main_thread():
-            raise ValueError(
-                "stop_on_signals only works on the main thread; "
-                "call run() there, or call stop() from your own signal handler"
-            )
+        check_run(self._client, work, stop_on_signals)
         candidate = Candidate(self, "election_run", "the work has ended")
         try:
             self._running.add(candidate)
             if self._is_stopped:
                 candidate.stop()
-            listener = candidate.on_signal
-            with on_signal(listener, forwards=True) if stop_on_signals else nullcontext():
+            with stopping_on_signals(candidate.stop, stop_on_signals):
                 yield candidate
         except BaseException:
             candidate.abandon()
@@ -193,7 +181,6 @@ class Candidate:
         self._election, self._client = election, election._client
         self._operation, self._leave_reason = operation, leave_reason
         self._recipe = 0
-        self._first_signal_at: float | None = None
         self.is_stopped = False
         self.term: Any = None
         """The latest term."""
@@ -234,14 +221,6 @@ class Candidate:
             with suppress(ClosedError):
                 op = Op.recipe("election_stop", self._recipe)
                 self._client._router.submit(op, lambda *_: None)
-
-    def on_signal(self) -> None:
-        """Stops at the first signal. A later one interrupts work that does not return."""
-        if self._first_signal_at is None:
-            self._first_signal_at = time.monotonic()
-            self.stop()
-        elif time.monotonic() - self._first_signal_at >= _SIGNAL_WINDOW_SECONDS:
-            raise KeyboardInterrupt
 
     def _leave_term(self) -> None:
         if self.term is not None:

@@ -8,8 +8,9 @@ from typing import Any
 from .. import _conversion as to
 from .._client.backlog import Backlog
 from .._native import MultiOp, Op
-from .._vocabulary import RecipeEvent, RecipeEventKind
+from .._vocabulary import InvalidArgumentError, RecipeEvent, RecipeEventKind
 from .followed import Followed, follow
+from .partition_run import Ownership, PartitionRun
 
 
 class _PartitionBacklog(Backlog):
@@ -30,10 +31,11 @@ class _PartitionBacklog(Backlog):
 
 
 class Partitioner(Followed):
-    """This member's part in spreading items over a group, and an iterator over what it is told
-    about an ``item``: ``partition_gained``, begin, with the fencing ``token``;
-    ``partition_revoked``, come to an end with it, then :meth:`release` it; ``partition_lost``, stop
-    at once. Ends with the session.
+    """A member of a group that divides items among its members. Most programs call :meth:`run`.
+
+    Without ``run``, iterate over its events. Start the work on an ``item`` at ``partition_gained``.
+    At ``partition_revoked``, finish that work and :meth:`release` the item. At ``partition_lost``,
+    stop at once. After an expiry, the member rejoins in a new session.
 
     :meth:`write` and :meth:`release` apply to the ownership of the item's last ``partition_gained``
     that the iterator has returned, or to the current ownership if there was none.
@@ -42,10 +44,50 @@ class Partitioner(Followed):
     _stop_op = "partitioner_close"
     _given_by = "partitioner(client, path, id, items)"
     _gains: _PartitionBacklog
+    _discard: Callable[[Exception], None]
+    _is_stopped = False
+    _run: PartitionRun | None = None
 
     def _begin(self) -> None:
         self._gains = _PartitionBacklog(self._client._unread_event_limit, self._on_end)
         self._backlog = self._gains
+
+    def _on_event(self, event: RecipeEvent) -> None:
+        if self._run is None:
+            super()._on_event(event)
+
+    def stop(self) -> None:
+        """Stops :meth:`run`, which notifies the work of all items, waits for it, and then leaves.
+
+        This method does not wait. Any thread, a signal handler or the work itself can call it. A
+        later call of :meth:`run` leaves the group without calling its work.
+        """
+        self._is_stopped = True
+        if self._run is not None:
+            self._run.stop()
+
+    def close(self, timeout: float | None = None) -> Any:
+        """Releases all items and leaves the group. Under :meth:`run`, it acts like :meth:`stop`."""
+        if self._run is None:
+            return super().close(timeout)
+        self.stop()
+        return self._client._submit(Op.recipe("partitioner_stop", self._recipe), timeout=timeout)
+
+    def _create_run(self, kind: type[Ownership]) -> PartitionRun | None:
+        """Replaces the events with a run. Returns ``None`` if an earlier run has been stopped."""
+        run = PartitionRun(self._client, self._recipe, kind)
+        # Unlike an assignment, this lets only one of two threads win.
+        if vars(self).setdefault("_run", run) is not run:
+            if self._is_stopped:
+                return None
+            raise InvalidArgumentError("run() can be called only once for a partitioner")
+
+        self._discard(InvalidArgumentError("cannot read a partitioner's events beside run()"))
+        # Forget the gains that were read, so that `write` uses the current ownership.
+        self._begin()
+        if self._is_stopped:
+            run.stop()
+        return run
 
     def held(self) -> Any:
         """The items that this member has, each a :class:`Partition`; asks no server."""
@@ -77,7 +119,10 @@ def start_partitioner(
     items: Iterable[str],
     capacity: int,
     timeout: float | None,
+    even: bool = False,
 ) -> Any:
     """Begins to take part."""
-    call = ("partitioner_start", path, id, list(items), capacity)
+    if not isinstance(even, bool):
+        raise TypeError(f"even must be a bool, not {type(even).__name__}")
+    call = ("partitioner_start_even" if even else "partitioner_start", path, id, list(items), capacity)
     return follow(client, kind, *call, timeout=timeout)

@@ -308,7 +308,15 @@ def persistent_node(
     client: Client, path: str, data: bytes = b"", mode: CreateMode = CreateMode.EPHEMERAL
 ) -> Answer[PersistentNode]: ...
 
+class _Ownership(Term, Hold): ...
+
 class Partitioner(_RecipeStream[RecipeEvent], _recipes.Partitioner):
+    async def run(
+        self,
+        work: Callable[[str, _Ownership], Awaitable[object]],
+        *,
+        stop_on_signals: bool = False,
+    ) -> None: ...
     def close(self, timeout: float | None = None) -> Answer[None]: ...
     def held(self) -> Answer[list[Partition]]: ...
     def release(self, item: str) -> Answer[None]: ...
@@ -323,6 +331,8 @@ def partitioner(
     items: Iterable[str],
     capacity: int = 1,
     timeout: float | None = None,
+    *,
+    even: bool = False,
 ) -> Answer[Partitioner]: ...
 
 class Queue(_recipes.Queue):

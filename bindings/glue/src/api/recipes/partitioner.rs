@@ -117,10 +117,11 @@ pub(super) static HOST_OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "partitioner_stop",
-        doc: "Tells the work of all items to stop, and makes `partitioner_next_item` return null.",
+        doc: "Tells the work of all items to stop, and makes `partitioner_next_item` return null. \
+              It does nothing before or after a run.",
         args: &[RECIPE],
         result: "done",
-        errors: &["INVALID_HANDLE"],
+        errors: &[],
     },
     Operation {
         name: "partitioner_end_run",

@@ -1,0 +1,149 @@
+// Tests of `Partitioner.run` and the even division.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Partitioner } from "../../index.mjs";
+import { connect, room } from "../fixtures.mjs";
+
+const ITEMS = ["0", "1", "2", "3", "4", "5"];
+
+async function until(condition) {
+  const deadline = Date.now() + 60_000;
+  while (!condition()) {
+    assert.ok(Date.now() < deadline, "the condition did not come true");
+    await sleep(10);
+  }
+}
+
+/** Runs a member. Once told to stop, its work waits for `mayEnd` and writes once more. */
+async function consume(client, path, id, items = ITEMS) {
+  const member = await Partitioner.start(client, path, { id, items, even: true });
+  const stopping = new AbortController();
+  const consumer = { member, stopping, calls: [], holds: new Map(), told: [], lastWrites: [] };
+  consumer.mayEnd = true;
+
+  async function work(item, hold) {
+    assert.ok(!consumer.holds.has(item), "two calls for one item overlap");
+    consumer.calls.push(item);
+    consumer.holds.set(item, hold);
+    await hold.lost();
+    consumer.told.push(item);
+    await until(() => consumer.mayEnd);
+    consumer.holds.delete(item);
+    await hold.write([{ op: "set", path, data: item }]);
+    consumer.lastWrites.push(item);
+  }
+
+  consumer.run = member.run(work, { signal: stopping.signal });
+  await until(() => consumer.holds.size === items.length || id !== "a");
+  return consumer;
+}
+
+async function members(client, path) {
+  return (await client.getChildren(`${path}/members`)).names;
+}
+
+test("a revoked item moves after its last write", async (t) => {
+  const client = await connect(t);
+  const path = await room(client);
+  const first = await consume(client, path, "a");
+  first.mayEnd = false;
+  const second = await consume(client, path, "b");
+  await until(() => first.told.length === 3);
+  assert.ok(first.told.every((item) => !first.holds.get(item).isHeld));
+  assert.equal((await client.getChildren(`${path}/claims`)).names.length, 12);
+  assert.deepEqual(second.calls, []);
+
+  first.mayEnd = true;
+  await until(() => second.holds.size === 3);
+  assert.deepEqual(first.lastWrites.toSorted(), second.calls.toSorted());
+  await assert.rejects(first.member.next(), /beside run/);
+  await assert.rejects(
+    first.member.run(() => {}),
+    /only once/,
+  );
+
+  // Closing the client ends both runs without an error.
+  await client.close();
+  await Promise.all([first.run, second.run]);
+});
+
+test("a lost item never writes, and is called again after its work", async (t) => {
+  const client = await connect(t);
+  const path = await room(client);
+  const consumer = await consume(client, path, "a", ["x"]);
+  const lost = consumer.holds.get("x");
+  consumer.mayEnd = false;
+  await client.delete(lost.path);
+  await until(() => consumer.told.length === 1);
+  await assert.rejects(consumer.member.write("x", []), { codeName: "CLAIM_LOST" });
+
+  consumer.mayEnd = true;
+  await until(() => consumer.calls.length === 2);
+  assert.deepEqual(consumer.lastWrites, []);
+  await client.multi([consumer.holds.get("x").check()]);
+  await assert.rejects(client.multi([lost.check()]), { codeName: "NO_NODE" });
+  consumer.stopping.abort();
+  await consumer.run;
+});
+
+const STOPS = {
+  signal: ({ stopping }) => stopping.abort(),
+  close: ({ member }) => member.close(),
+};
+for (const [name, stop] of Object.entries(STOPS)) {
+  test(`a stop by ${name} notifies all items, and leaves after their work`, async (t) => {
+    const client = await connect(t);
+    const path = await room(client);
+    const consumer = await consume(client, path, "a");
+    consumer.mayEnd = false;
+    await stop(consumer);
+    await until(() => consumer.told.length === 6);
+    assert.deepEqual(await members(client, path), ["a"]);
+
+    consumer.mayEnd = true;
+    await consumer.run;
+    assert.deepEqual(consumer.lastWrites.toSorted(), ITEMS);
+    assert.deepEqual(await members(client, path), []);
+  });
+}
+
+test("work that resolves is called again, and the first error names its item", async (t) => {
+  const client = await connect(t);
+  const path = await room(client);
+  const member = await Partitioner.start(client, path, { id: "a", items: ["x", "y"] });
+  const failure = new Error("bad record");
+  const tokens = new Set();
+  const run = member.run(async (item, hold) => {
+    if (item === "y") return sleep(60_000, undefined, { signal: hold.signal });
+    if (tokens.add(hold.token).size === 3) throw failure;
+  });
+
+  await assert.rejects(run, (error) => error === failure);
+  assert.match(failure.stack, /while working on the item "x"/);
+  assert.deepEqual(await members(client, path), []);
+});
+
+test("a stopped or rejected run leaves without a call", async (t) => {
+  const client = await connect(t);
+  const path = await room(client);
+  const start = () => Partitioner.start(client, path, { id: "a", items: ITEMS });
+  const work = t.mock.fn();
+
+  const stopped = await start();
+  await stopped.next();
+  await stopped.run(work, { signal: AbortSignal.abort() });
+  await assert.rejects((await start()).run(work, { stopOnSignal: true }), /stopOnSignal/);
+  assert.equal(work.mock.callCount(), 0);
+  assert.deepEqual(await members(client, path), []);
+});
+
+test("a removed member ends its run", async (t) => {
+  const client = await connect(t);
+  const path = await room(client);
+  const consumer = await consume(client, path, "a");
+  const rejected = assert.rejects(consumer.run, { codeName: "CLAIM_LOST" });
+  await client.delete(`${path}/members/a`);
+  await rejected;
+  assert.deepEqual([consumer.holds.size, consumer.lastWrites], [0, []]);
+});
