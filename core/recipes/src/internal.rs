@@ -3,7 +3,7 @@
 pub use crate::app::template::{Calls, Dialect, Retention, SubmitOnce, Template, Templates};
 pub use crate::base::invariants::enable_invariant_checks;
 pub use crate::data::cache::{is_cache_idle, wait_until_loaded};
-pub use crate::data::partitioner::run::{Ownership, PartitionRun, end_partition_run};
+pub use crate::data::partitioner::run::{Ownership, PartitionRun, end_partition_run, join_for_run};
 pub use crate::data::partitioner::{release_partition, write_partition};
 pub use crate::data::view::View;
 pub use crate::lock::hold::{DISMISSED, release_shared_claim};

@@ -4,7 +4,7 @@ use std::sync::{Mutex, OnceLock};
 
 use pinfold_client as core;
 use pinfold_recipes::internal::{
-    Ownership, PartitionRun, end_partition_run, release_partition, write_partition,
+    Ownership, PartitionRun, end_partition_run, join_for_run, release_partition, write_partition,
 };
 use pinfold_recipes::{PartitionEvent, Partitioner};
 use pinfold_system::internal::lock;
@@ -57,8 +57,7 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         match verb {
-            "start" => self.start_member(ticket, call, false).await,
-            "start_even" => self.start_member(ticket, call, true).await,
+            "start" | "start_even" | "join" => self.start_member(ticket, verb, call).await,
             "close" => self.close_member(call.handle()?).await,
             "run" => self.begin_run(call.handle()?).await,
             "next_item" => self.next_item(ticket, call.handle()?).await,
@@ -78,12 +77,17 @@ impl Recipes {
     async fn start_member(
         &self,
         ticket: u64,
+        verb: &str,
         mut call: RecipeCall,
-        even: bool,
     ) -> Result<Value, Error> {
         let (path, id) = (call.text("path")?, call.text("id")?);
         let builder = Partitioner::builder(&self.session, &path, &id, call.strings("items")?);
-        let partitioner = builder.capacity(call.u32("capacity")?).even(even).start().await?;
+        let builder = builder.capacity(call.u32("capacity")?);
+        let partitioner = match verb {
+            "join" => join_for_run(builder.even(call.boolean("even")?)).await?,
+            _ => builder.even(verb == "start_even").start().await?,
+        };
+
         let member = Member { partitioner, run: OnceLock::new(), ownerships: Mutex::default() };
         self.register(ticket, member);
         Ok(Value::Recipe(ticket))

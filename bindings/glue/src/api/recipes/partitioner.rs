@@ -6,23 +6,22 @@ const ITEM: Arg = arg("item", Kind::Text, "The name of the item.");
 const OPS: Arg = arg("ops", Kind::MultiOps, "The operations to apply, in order.");
 const TOKEN: Arg = arg("token", Kind::I64, "The token of the ownership that the call belongs to.");
 
-const START: &[Arg] = &[
-    PATH,
-    arg("id", Kind::Text, "The ID of this member, which must be unique within the group."),
-    arg(
-        "items",
-        Kind::TextList,
-        "The items to distribute. Each must be a valid znode name, and all members must \
-                 pass the same items.",
-    ),
-    opt(
-        "capacity",
-        Kind::U32,
-        Default::Number(1),
-        "The amount of work that this member can take, relative to the other members. A \
-                 member with capacity 0 receives no items.",
-    ),
-];
+const ID: Arg =
+    arg("id", Kind::Text, "The ID of this member, which must be unique within the group.");
+const ITEMS: Arg = arg(
+    "items",
+    Kind::TextList,
+    "The items to distribute. Each must be a valid znode name, and all members must pass the same \
+     items.",
+);
+const CAPACITY: Arg = opt(
+    "capacity",
+    Kind::U32,
+    Default::Number(1),
+    "The amount of work that this member can take, relative to the other members. A member with \
+     capacity 0 receives no items.",
+);
+const START: &[Arg] = &[PATH, ID, ITEMS, CAPACITY];
 
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
@@ -84,6 +83,20 @@ pub(super) static HOST_OPERATIONS: &[Operation] = &[
         args: START,
         result: "recipe",
         errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
+    },
+    Operation {
+        name: "partitioner_join",
+        doc: "Works like `partitioner_start`, for a run that includes the join. It waits through \
+              an outage, and continues after an expiry if the client has `renew_session`.",
+        args: &[
+            PATH,
+            ID,
+            ITEMS,
+            CAPACITY,
+            opt("even", Kind::Bool, Default::Bool(false), "Whether to ask for the even division."),
+        ],
+        result: "recipe",
+        errors: &["INVALID_ARGUMENT", "SESSION_EXPIRED", "CLOSED", "CANCELLED"],
     },
     Operation {
         name: "partitioner_run",

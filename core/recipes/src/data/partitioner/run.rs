@@ -15,8 +15,9 @@ use pinfold_system::internal::lock;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::Partitioner;
 use super::owned::{NextCall, OwnedItems};
+use super::{Partitioner, PartitionerBuilder};
+use crate::base::registration::validate_id;
 use crate::base::retry::Backoff;
 use crate::base::session::invalid_argument;
 use crate::lock::hold::{Hold, release_shared_claim};
@@ -155,6 +156,31 @@ fn name_item(error: &Error, item: &str) -> Error {
     match error.path() {
         Some(path) => named.with_path(path),
         None => named,
+    }
+}
+
+/// Joins the group for a run that has no partitioner yet. Like an election's campaign, this waits
+/// through an outage and continues in the next session.
+///
+/// # Errors
+/// Returns `SESSION_EXPIRED` if the session expires and the client does not have `renew_session`.
+/// Also returns the errors of [`Partitioner::start`] that no outage has caused.
+pub async fn join_for_run(builder: PartitionerBuilder) -> Result<Partitioner, Error> {
+    validate_id(&builder.id)?;
+    let join = async {
+        let mut backoff = Backoff::new();
+        loop {
+            let mut client = builder.client.living();
+            match builder.clone().start().await {
+                Err(error) => backoff.retry_across_sessions(&mut client, error).await?,
+                joined => return joined,
+            };
+        }
+    };
+    tokio::select! {
+        biased;
+        error = wait_for_final_expiry(&builder.client, "work on items") => Err(error),
+        joined = join => joined,
     }
 }
 
