@@ -13,6 +13,7 @@
  * - Results: pinfold_reply_data, pinfold_reply_free, pinfold_last_message.
  * - Locks: pinfold_lock_acquire, pinfold_client_holds, pinfold_hold_release.
  * - Elections: pinfold_election_run, pinfold_client_holds, pinfold_hold_write.
+ * - Partitions: pinfold_partitioner_run, pinfold_client_holds, pinfold_hold_write.
  * - Watches: pinfold_watch_data, pinfold_watch_children.
  *
  * Contents. To jump to a section, search for its number including the brackets.
@@ -23,7 +24,7 @@
  *  [4] The library version, and details of the last error.
  *  [5] The App: running and submitting jobs.
  *  [6] The client: connecting, cancelling and closing.
- *  [7] Leading, and following a znode.
+ *  [7] Leading, owning items, and following a znode.
  *  [8] Operations on znodes.
  *  [9] Session operations: credentials, identities and ephemeral znodes.
  * [10] Persistent watches, and checking and removing watches.
@@ -66,9 +67,10 @@
  * the session observed the events. A watch event arrives before any reply that shows the new data.
  *
  * Callbacks. A callback may call any function, including the blocking forms, with these exceptions
- * that return PINFOLD_ERR_WOULD_DEADLOCK: pinfold_client_poll and pinfold_election_run on the same
- * client, and the drain functions if that client runs a worker. While the client is disconnected, a
- * blocking form fails with PINFOLD_ERR_CONNECTION_LOSS as soon as it delays the notice of a loss.
+ * that return PINFOLD_ERR_WOULD_DEADLOCK: pinfold_client_poll, pinfold_election_run and
+ * pinfold_partitioner_run on the same client, and the drain functions if that client runs a worker.
+ * While the client is disconnected, a blocking form fails with PINFOLD_ERR_CONNECTION_LOSS as soon
+ * as it delays the notice of a loss.
  *
  * A callback that blocks delays the later callbacks of its client, but the session stays alive. A
  * callback must therefore not wait for anything that depends on a later callback of the same
@@ -126,7 +128,8 @@
  * destructors. Callbacks and handlers have the default stack size of a pthread, and at least 2 MiB.
  * The library's threads block signals, so signal handlers run on the application's threads. A
  * process spawned from a callback inherits the blocked signals. Unblock them with sigprocmask
- * between fork and exec. An App's handler has the signal mask of its worker's caller instead.
+ * between fork and exec. An App's handler has the signal mask of its worker's caller instead, and
+ * the work of pinfold_partitioner_run has that of the function's caller.
  */
 
 #ifndef PINFOLD_H
@@ -623,19 +626,20 @@ typedef struct pinfold_server_t pinfold_server_t;
 typedef pinfold_status_t (*pinfold_handler_fn)(void *user_data, pinfold_attempt_t *attempt);
 
 /**
- * One term of leadership in `pinfold_election_run`. Future versions may add fields at the end, so
- * use `size` to check which fields are present.
+ * One term of leadership in `pinfold_election_run`, or one ownership of an item in
+ * `pinfold_partitioner_run`. Future versions may add fields at the end, so use `size` to check
+ * which fields are present.
  */
 typedef struct pinfold_term_t {
     /** The size of this struct in the library, in bytes. */
     size_t size;
-    /** The client that leads. */
+    /** The client that leads, or owns the item. */
     pinfold_client_t *client;
-    /** The handle of the leadership, for `pinfold_client_holds` and `pinfold_hold_write`. */
+    /** The handle of the hold, for `pinfold_client_holds` and `pinfold_hold_write`. */
     uint64_t recipe;
-    /** The fencing token, which increases with each new leader. */
+    /** The fencing token, which increases with each new leader or owner. */
     int64_t token;
-    /** The path of the leader's znode. */
+    /** The path of the znode that exists only during this term, for a check in a multi. */
     const char *path;
 } pinfold_term_t;
 
@@ -644,6 +648,14 @@ typedef struct pinfold_term_t {
  * `PINFOLD_OK`, or the status of the call that failed.
  */
 typedef pinfold_status_t (*pinfold_lead_fn)(void *user_data, const pinfold_term_t *term);
+
+/**
+ * Does the work for one ownership of `item`. The item and the term are valid until the function
+ * returns. Returns `PINFOLD_OK`, or the status of the call that failed.
+ */
+typedef pinfold_status_t (*pinfold_partition_fn)(void *user_data,
+                                                 const char *item,
+                                                 const pinfold_term_t *term);
 
 /**
  * The metadata of a znode, with the same fields as ZooKeeper's `Stat`. The layout of this struct
@@ -1254,6 +1266,28 @@ typedef struct pinfold_election_options_t {
 } pinfold_election_options_t;
 
 /**
+ * Options for `pinfold_partitioner_run`. Set `size`, and zero the fields that you do not need, as
+ * in `{.size = sizeof options, .even = 1}`. Future versions only add fields at the end.
+ */
+typedef struct pinfold_member_options_t {
+    /** The size of this struct in the caller's header, in bytes. */
+    size_t size;
+    /** The size of this member's share, relative to the other members. 0 means the default of 1. */
+    uint32_t capacity;
+    /**
+     * Nonzero if each member's share must be within one item of its exact proportion. The default
+     * division is only proportional on average, but moves fewer items. The option has no effect
+     * unless every member has it and lists the same items.
+     */
+    int32_t even;
+    /**
+     * Nonzero if SIGTERM and SIGINT act like `pinfold_partitioner_stop`. The signals are handled
+     * as for `stop_on_signals` in `pinfold_election_options_t`.
+     */
+    int32_t stop_on_signals;
+} pinfold_member_options_t;
+
+/**
  * Receives the error that has ended a watch. `message` is valid only until the callback returns.
  */
 typedef void (*pinfold_error_fn)(void *user_data, pinfold_status_t status, const char *message);
@@ -1804,7 +1838,7 @@ pinfold_status_t pinfold_client_fd(pinfold_client_t *client, int *fd);
 pinfold_status_t pinfold_client_poll(pinfold_client_t *client, size_t max, size_t *count);
 
 /* ===============================================================================================
- * [7] Leading, and following a znode.
+ * [7] Leading, owning items, and following a znode.
  * =============================================================================================== */
 
 /**
@@ -1849,10 +1883,61 @@ pinfold_status_t pinfold_election_stop(pinfold_client_t *client, const char *pat
 int32_t pinfold_election_is_leader(const pinfold_client_t *client, const char *path);
 
 /**
- * Blocks until `term` is lost or its run is stopped, and returns 1. Returns 0 if `timeout_ms`
- * elapses first. A negative timeout means no limit. Use this instead of a sleep between steps.
+ * Blocks until `term` is lost or revoked or its run is stopped, and returns 1. Returns 0 if
+ * `timeout_ms` elapses first. A negative timeout means no limit. Use this instead of a sleep
+ * between steps.
  */
 int32_t pinfold_term_wait_lost(const pinfold_term_t *term, int64_t timeout_ms);
+
+/**
+ * Joins the group at `path` as `id`, and calls `work` once for each ownership of one of `items`.
+ * Blocks until the run is stopped or fails. `user_data` is the first argument of `work`. `options`
+ * may be NULL.
+ *
+ * Each item must be a valid znode name, and all members must pass the same items. If another
+ * member has the same ID, the run waits until that member is gone.
+ *
+ * Each call has its own thread, so the calls for different items run concurrently. Two calls for
+ * one item never overlap. No call waits for the client's callbacks, so in poll mode they also run
+ * while nothing polls. `work` must check `pinfold_client_holds` before each step, and return once
+ * that is 0. What follows depends on why it returns:
+ *
+ * - The item was assigned to another member: `pinfold_hold_write` still stores the last step, and
+ *   the item is released when `work` has returned.
+ * - The item was lost: the term never writes again.
+ * - `work` returns `PINFOLD_OK` earlier, or the status of a lost connection or of a request that
+ *   has timed out: the item is released and claimed again, after a backoff if the ownership has
+ *   lasted less than a second.
+ * - The run was stopped: this call waits for all work, leaves the group and returns `PINFOLD_OK`.
+ * - `work` returns any other status: the run stops in the same way, and returns the first such
+ *   status. `pinfold_last_message` then names the item.
+ *
+ * Errors: `PINFOLD_ERR_SESSION_EXPIRED` if the session expires and the client does not have
+ * `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed, which releases the items without
+ * waiting for `work`. `PINFOLD_ERR_CLAIM_LOST` if another client deletes the member's znode.
+ * `PINFOLD_ERR_NO_AUTH`. `PINFOLD_ERR_INVALID_ARGUMENT` if `work` is NULL, or the ID, an item or
+ * an option is invalid. `PINFOLD_ERR_INVALID_CALLBACK` if `work` throws.
+ * `PINFOLD_ERR_SYSTEM_ERROR` if a thread cannot be started. `PINFOLD_ERR_WOULD_DEADLOCK` in a
+ * callback of `client`. In every case, all calls of `work` have returned.
+ */
+pinfold_status_t pinfold_partitioner_run(pinfold_client_t *client,
+                                         const char *path,
+                                         const char *id,
+                                         const char *const *items,
+                                         size_t item_count,
+                                         pinfold_partition_fn work,
+                                         void *user_data,
+                                         const pinfold_member_options_t *options);
+
+/**
+ * Asks this client's `pinfold_partitioner_run` for `path` to stop, and returns immediately. If it
+ * is not running, its next call returns at once. Any thread may call this function, but a signal
+ * handler must not.
+ *
+ * A stop looks like a revocation to the work of all items, and also ends a run that still waits to
+ * join. `pinfold_hold_write` works until 5 seconds after its next call, so a step can finish.
+ */
+pinfold_status_t pinfold_partitioner_stop(pinfold_client_t *client, const char *path);
 
 /**
  * Calls `callback` with the data of the znode at `path`, and again after every change. The znode

@@ -12,7 +12,8 @@ use crate::failure::{BAD_ARGUMENTS, Failure, INVALID_ARGUMENT};
 use crate::generated::options::{pinfold_client_options_t, pinfold_submit_options_t};
 use crate::kinds::{
     pinfold_acl_t, pinfold_app_options_t, pinfold_bytes_t, pinfold_destroy_fn,
-    pinfold_election_options_t, pinfold_status_t, pinfold_watch_options_t,
+    pinfold_election_options_t, pinfold_member_options_t, pinfold_status_t,
+    pinfold_watch_options_t,
 };
 use bytes::Bytes;
 use pinfold_glue::{Acl, Argument};
@@ -272,6 +273,9 @@ unsafe impl Extensible for pinfold_app_options_t {}
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
 unsafe impl Extensible for pinfold_election_options_t {}
 
+// Safety: the struct is `repr(C)`, starts with its size, and contains only numbers.
+unsafe impl Extensible for pinfold_member_options_t {}
+
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
 unsafe impl Extensible for pinfold_watch_options_t {}
 
@@ -448,6 +452,18 @@ impl CElectionOptions {
     ) -> Result<(pinfold_election_options_t, Bytes), Failure> {
         let options = read_options(self.0)?.unwrap_or_default();
         Ok((options, CBytes(options.data).copied(options.data_length, "options.data", limit)?))
+    }
+}
+
+/// A `const pinfold_member_options_t *` argument that is borrowed for the duration of the call.
+#[repr(transparent)]
+#[derive(Clone, Copy)]
+pub struct CMemberOptions(*const pinfold_member_options_t);
+
+impl CMemberOptions {
+    /// Copies the options. Returns the default options if the pointer is NULL.
+    pub(crate) fn read(self) -> Result<pinfold_member_options_t, Failure> {
+        Ok(read_options(self.0)?.unwrap_or_default())
     }
 }
 

@@ -18,10 +18,10 @@ use crate::kinds::{pinfold_client_t, pinfold_reply_t, pinfold_status_t};
 use crate::latch::Opener;
 use crate::registry::{self, HandleType};
 use crate::reply::{Reply, store_reply, with_reply_handle};
+use crate::run_stop::StopRequests;
 use crate::thread_state::thread_state;
 use pinfold_glue::{self as glue, Item, Op, RecipeEvent, RecipeEventKind, Value};
 use pinfold_system::internal::{ignore_poison, lock};
-use rustc_hash::FxHashMap;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::mem::MaybeUninit;
@@ -87,8 +87,10 @@ pub(crate) struct Client {
     /// that the callback's `user_data` is destroyed before `pinfold_client_free` returns.
     on_state: Mutex<Option<Arc<StateListener>>>,
     tables: Mutex<Tables>,
-    /// Whether `pinfold_election_stop` has been called, by the path of the election.
-    pub(crate) election_stops: Mutex<FxHashMap<String, Arc<AtomicBool>>>,
+    /// The calls of `pinfold_election_stop`.
+    pub(crate) election_stops: StopRequests,
+    /// The calls of `pinfold_partitioner_stop`.
+    pub(crate) partitioner_stops: StopRequests,
     /// The client's own handle, which is passed to the state callback.
     handle: OnceLock<usize>,
     /// A lock that a thread holds while it runs callbacks in poll mode. The lock is needed because
@@ -151,7 +153,8 @@ impl Client {
             is_polled,
             on_state: Mutex::new(Some(on_state)),
             tables: Mutex::default(),
-            election_stops: Mutex::default(),
+            election_stops: StopRequests::default(),
+            partitioner_stops: StopRequests::default(),
             handle: OnceLock::new(),
             delivery: Mutex::default(),
             is_freed: AtomicBool::new(false),

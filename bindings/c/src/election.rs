@@ -2,72 +2,14 @@
 
 use crate::argconv::{CElectionOptions, CText, SizeLimit};
 use crate::dispatch::{Client, flush_batches, query_client, timeout};
-use crate::exceptions;
-use crate::failure::{
-    Failure, OK, TIMEOUT, WOULD_DEADLOCK, c_string, guard, guard_or, take_last_error,
-};
+use crate::failure::{Failure, TIMEOUT, WOULD_DEADLOCK, guard, guard_or};
 use crate::kinds::{pinfold_client_t, pinfold_lead_fn, pinfold_status_t, pinfold_term_t};
 use crate::registry;
-use pinfold_glue::{self as glue, Field, Op, StopSignals, Value};
-use pinfold_system::internal::lock;
+use crate::run_stop::Stop;
+use crate::term::{Ending, Term, op};
+use pinfold_glue::{self as glue, Op, Value};
 use std::ffi::c_void;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
-use std::time::{Duration, Instant};
-
-/// How long further signals count as the first. A parent process may forward a signal that the
-/// whole process group has received.
-const SIGNAL_WINDOW: Duration = Duration::from_secs(1);
-
-/// The number of runs with `stop_on_signals`.
-static SIGNAL_RUNS: AtomicUsize = AtomicUsize::new(0);
-
-/// The signals of a run with `stop_on_signals`.
-struct Signals {
-    catcher: Mutex<Option<StopSignals>>,
-    first_seen_at: OnceLock<Instant>,
-}
-
-impl Signals {
-    fn catch() -> Signals {
-        SIGNAL_RUNS.fetch_add(1, Ordering::AcqRel);
-        Signals { catcher: Mutex::new(Some(StopSignals::catch())), first_seen_at: OnceLock::new() }
-    }
-
-    /// Returns `true` if a signal has arrived. After the window, this restores the previous
-    /// actions, so that another signal can end work that is stuck.
-    fn poll(&self) -> bool {
-        let mut catcher = lock(&self.catcher);
-        if catcher.as_ref().is_some_and(StopSignals::has_arrived)
-            && self.first_seen_at.get_or_init(Instant::now).elapsed() >= SIGNAL_WINDOW
-        {
-            *catcher = None;
-        }
-        self.first_seen_at.get().is_some()
-    }
-
-    /// Restores the previous actions. The application's handler may end the process, so it gets the
-    /// signal only when the last run has resigned.
-    fn finish(&self) {
-        *lock(&self.catcher) = None;
-        if SIGNAL_RUNS.fetch_sub(1, Ordering::AcqRel) == 1 {
-            StopSignals::forward_first();
-        }
-    }
-}
-
-/// The reasons for which a run stops.
-struct Stop {
-    is_requested: Arc<AtomicBool>,
-    signals: Option<Arc<Signals>>,
-}
-
-impl Stop {
-    fn is_due(&self) -> bool {
-        self.signals.as_deref().is_some_and(Signals::poll)
-            || self.is_requested.load(Ordering::Relaxed)
-    }
-}
+use std::sync::Arc;
 
 /// Joins the election at `path`, and calls `lead` on this thread each time that the process is
 /// elected. `user_data` is its first argument. `options` may be NULL.
@@ -116,31 +58,16 @@ pub extern "C" fn pinfold_election_run(
         let arguments = vec![path.as_str().into(), data.into(), layout.into(), priority.into()];
         glue.call_as(terms, Op::recipe("election_run", arguments)?, None)?;
 
-        let signals = (options.stop_on_signals != 0).then(|| Arc::new(Signals::catch()));
-        let is_requested = lock(&client.election_stops).entry(path.clone()).or_default().clone();
-        let stop = Arc::new(Stop { is_requested, signals: signals.clone() });
-        let watched = Arc::downgrade(&stop);
-        glue.stop_election_when(terms, move || watched.upgrade().is_some_and(|stop| stop.is_due()));
-        let outcome = lead_terms(glue, handle, terms, &stop, |term| lead(user_data, term));
-        // This fails only if the client is closed, which also resigns.
-        let _ = op("election_end_terms", terms).and_then(|end| glue.call(end, None));
-
-        let mut stops = lock(&client.election_stops);
-        let is_last_run = Arc::strong_count(&stop.is_requested) == 2;
-        if is_last_run {
-            stops.remove(&path);
-        }
-        drop(stop);
-        drop(stops);
-        if let Some(signals) = signals {
-            signals.finish();
-        }
-        outcome
+        client.election_stops.during_run(&path, options.stop_on_signals != 0, |stop| {
+            let watched = Arc::downgrade(stop);
+            let is_due = move || watched.upgrade().is_some_and(|stop| stop.is_due());
+            glue.stop_election_when(terms, is_due);
+            let outcome = lead_terms(glue, handle, terms, stop, |term| lead(user_data, term));
+            // This fails only if the client is closed, which also resigns.
+            let _ = op("election_end_terms", terms).and_then(|end| glue.call(end, None));
+            outcome
+        })
     })
-}
-
-fn op(name: &str, recipe: u64) -> Result<Op, glue::Error> {
-    Op::recipe(name, vec![recipe.into()])
 }
 
 /// Calls `lead` in each term of the handle `terms`, until the run ends. The caller then resigns.
@@ -155,29 +82,9 @@ fn lead_terms(
         && let Value::Record(hold) = glue.call(op("election_next_term", terms)?, None)?
         && !stop.is_due()
     {
-        let [(_, Field::Handle(recipe)), (_, Field::Long(token)), (_, Field::Text(ref path))] =
-            *hold.fields()
-        else {
-            unreachable!("a hold has a handle, a token and a path")
-        };
-        let size = size_of::<pinfold_term_t>();
-        let path = c_string(path);
-        let term = pinfold_term_t { size, client, recipe, token, path: path.as_ptr() };
-        let _overrun = glue.begin(glue.reserve(), op("election_log_overrun", recipe)?)?;
-        let mut status = OK;
-        take_last_error();
-        exceptions::call_closure(&mut || status = lead(&term))?;
-        if status != OK {
-            let failure =
-                take_last_error().filter(|last| last.code == status).unwrap_or_else(|| {
-                    Failure::new(status, &format!("the leader's work returned the status {status}"))
-                });
-            let path = failure.path.as_ref().and_then(|path| path.to_str().ok());
-            // A positive status is the application's own, so no loss has caused it.
-            if status > OK || !glue.ends_term(recipe, status, path) {
-                return Err(failure);
-            }
-        } else if glue.holds(recipe) {
+        let term = Term::of(&hold);
+        let ending = term.call(glue, client, "the leader's work", &lead)?;
+        if ending == Ending::Returned && glue.holds(term.recipe) {
             break;
         }
     }
@@ -197,8 +104,7 @@ pub extern "C" fn pinfold_election_stop(
 ) -> pinfold_status_t {
     guard(|| {
         let client = registry::get::<Client>(client)?;
-        let path = path.required("path")?;
-        lock(&client.election_stops).entry(path).or_default().store(true, Ordering::Relaxed);
+        client.election_stops.request(path.required("path")?);
         Ok(())
     })
 }
@@ -211,8 +117,9 @@ pub extern "C" fn pinfold_election_is_leader(client: *const pinfold_client_t, pa
     query_client(client, |client| client.glue.is_leader(&path))
 }
 
-/// Blocks until `term` is lost or its run is stopped, and returns 1. Returns 0 if `timeout_ms`
-/// elapses first. A negative timeout means no limit. Use this instead of a sleep between steps.
+/// Blocks until `term` is lost or revoked or its run is stopped, and returns 1. Returns 0 if
+/// `timeout_ms` elapses first. A negative timeout means no limit. Use this instead of a sleep
+/// between steps.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_term_wait_lost(term: Option<&pinfold_term_t>, timeout_ms: i64) -> i32 {
     guard_or(1, || {

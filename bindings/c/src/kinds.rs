@@ -388,19 +388,20 @@ impl Default for pinfold_app_options_t {
     }
 }
 
-/// One term of leadership in `pinfold_election_run`. Future versions may add fields at the end, so
-/// use `size` to check which fields are present.
+/// One term of leadership in `pinfold_election_run`, or one ownership of an item in
+/// `pinfold_partitioner_run`. Future versions may add fields at the end, so use `size` to check
+/// which fields are present.
 #[repr(C)]
 pub struct pinfold_term_t {
     /// The size of this struct in the library, in bytes.
     pub size: usize,
-    /// The client that leads.
+    /// The client that leads, or owns the item.
     pub client: *mut pinfold_client_t,
-    /// The handle of the leadership, for `pinfold_client_holds` and `pinfold_hold_write`.
+    /// The handle of the hold, for `pinfold_client_holds` and `pinfold_hold_write`.
     pub recipe: u64,
-    /// The fencing token, which increases with each new leader.
+    /// The fencing token, which increases with each new leader or owner.
     pub token: i64,
-    /// The path of the leader's znode.
+    /// The path of the znode that exists only during this term, for a check in a multi.
     pub path: *const c_char,
 }
 
@@ -431,6 +432,34 @@ pub struct pinfold_election_options_t {
     pub has_priority: i32,
     /// The priority, from 0 to 999. The highest one wins when leadership becomes vacant.
     pub priority: u32,
+}
+
+/// Does the work for one ownership of `item`. The item and the term are valid until the function
+/// returns. Returns `PINFOLD_OK`, or the status of the call that failed.
+pub type pinfold_partition_fn = Option<
+    extern "C-unwind" fn(
+        user_data: *mut c_void,
+        item: *const c_char,
+        term: &pinfold_term_t,
+    ) -> pinfold_status_t,
+>;
+
+/// Options for `pinfold_partitioner_run`. Set `size`, and zero the fields that you do not need, as
+/// in `{.size = sizeof options, .even = 1}`. Future versions only add fields at the end.
+#[repr(C)]
+#[derive(Clone, Copy, Default)]
+pub struct pinfold_member_options_t {
+    /// The size of this struct in the caller's header, in bytes.
+    pub size: usize,
+    /// The size of this member's share, relative to the other members. 0 means the default of 1.
+    pub capacity: u32,
+    /// Nonzero if each member's share must be within one item of its exact proportion. The default
+    /// division is only proportional on average, but moves fewer items. The option has no effect
+    /// unless every member has it and lists the same items.
+    pub even: i32,
+    /// Nonzero if SIGTERM and SIGINT act like `pinfold_partitioner_stop`. The signals are handled
+    /// as for `stop_on_signals` in `pinfold_election_options_t`.
+    pub stop_on_signals: i32,
 }
 
 /// Receives the state of a znode. `data` and `stat` are NULL while the znode does not exist, and

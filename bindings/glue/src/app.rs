@@ -20,7 +20,7 @@ use crate::slot::Slot;
 use crate::{Argument, RecipeCall, recipe, runtime};
 
 /// How often a worker or leader checks whether it should stop. A signal handler only sets a flag.
-pub(crate) const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+pub const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs `work` on the runtime, and blocks until it has finished.
 ///

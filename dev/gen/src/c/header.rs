@@ -238,6 +238,7 @@ const PREAMBLE: &str = "\
  * - Results: pinfold_reply_data, pinfold_reply_free, pinfold_last_message.
  * - Locks: pinfold_lock_acquire, pinfold_client_holds, pinfold_hold_release.
  * - Elections: pinfold_election_run, pinfold_client_holds, pinfold_hold_write.
+ * - Partitions: pinfold_partitioner_run, pinfold_client_holds, pinfold_hold_write.
  * - Watches: pinfold_watch_data, pinfold_watch_children.
  *
 @CONTENTS@
@@ -254,9 +255,10 @@ const PREAMBLE: &str = "\
  * the session observed the events. A watch event arrives before any reply that shows the new data.
  *
  * Callbacks. A callback may call any function, including the blocking forms, with these exceptions
- * that return PINFOLD_ERR_WOULD_DEADLOCK: pinfold_client_poll and pinfold_election_run on the same
- * client, and the drain functions if that client runs a worker. While the client is disconnected, a
- * blocking form fails with PINFOLD_ERR_CONNECTION_LOSS as soon as it delays the notice of a loss.
+ * that return PINFOLD_ERR_WOULD_DEADLOCK: pinfold_client_poll, pinfold_election_run and
+ * pinfold_partitioner_run on the same client, and the drain functions if that client runs a worker.
+ * While the client is disconnected, a blocking form fails with PINFOLD_ERR_CONNECTION_LOSS as soon
+ * as it delays the notice of a loss.
  *
  * A callback that blocks delays the later callbacks of its client, but the session stays alive. A
  * callback must therefore not wait for anything that depends on a later callback of the same
@@ -314,6 +316,7 @@ const PREAMBLE: &str = "\
  * destructors. Callbacks and handlers have the default stack size of a pthread, and at least 2 MiB.
  * The library's threads block signals, so signal handlers run on the application's threads. A
  * process spawned from a callback inherits the blocked signals. Unblock them with sigprocmask
- * between fork and exec. An App's handler has the signal mask of its worker's caller instead.
+ * between fork and exec. An App's handler has the signal mask of its worker's caller instead, and
+ * the work of pinfold_partitioner_run has that of the function's caller.
  */
 ";

@@ -54,7 +54,10 @@ fn sections() -> Vec<Section> {
             "The client: connecting, cancelling and closing.",
             &["dispatch", "client"],
         ),
-        Section::handwritten("Leading, and following a znode.", &["election", "state_watch"]),
+        Section::handwritten(
+            "Leading, owning items, and following a znode.",
+            &["election", "partitioner", "state_watch"],
+        ),
     ];
     let session = session::MODULES.iter();
     all.extend(
