@@ -44,6 +44,10 @@
 //!
 //! - `exclusion`: A lock, permit, leadership, name, partition or item never has more simultaneous
 //!   holders than it allows.
+//! - `partitions`: No step begins after a rival's, and no checkpoint goes backwards. Unless its
+//!   hold is lost, work keeps its partition and can write until it returns. A member's calls for one
+//!   partition never overlap. In the end, every partition has an owner, and the shares are even if
+//!   all members ask for that.
 //! - `tasks`: Each task has exactly one znode at every zxid. It ends as one dead letter, or as one
 //!   result committed under its current assignment.
 //! - `queue_items`: Each item is enqueued once and delivered to one consumer, even if replies are
@@ -57,8 +61,8 @@
 //! - `caches`: Once the faults have ended, every cache and every view of a group is current, and a
 //!   cache keeps up with a znode that never stops changing.
 //! - `recipes.rs`: A guarded write is rejected if its claim no longer exists. Once the faults have
-//!   ended, every waiter acquires, and every partition and election has a holder. After all recipes
-//!   are closed, every queue is empty and no ephemeral znodes, watches or blocked callers remain.
+//!   ended, every waiter acquires, and the election has a leader. After all recipes are closed,
+//!   every queue is empty and no ephemeral znodes, watches or blocked callers remain.
 //!
 //! Some of these clients set `renew_session` or `read_only`, and one is far from the servers.
 //!

@@ -152,8 +152,8 @@ impl Simulation {
             | Scenario::Failover
             | Scenario::Damage => actor.spawn(requests::run(servers, host, seed)),
             Scenario::Recipes => {
-                let bug = self.config.bug;
-                actor.spawn(recipes::run(servers, host, (seed, number), phase, bug))
+                let (run_seed, bug) = (self.config.seed, self.config.bug);
+                actor.spawn(recipes::run(servers, host, (seed, number), (phase, run_seed), bug))
             }
             Scenario::Workers => {
                 let (script, bug) = (Script::new(self.config.seed), self.config.bug);

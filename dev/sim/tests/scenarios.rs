@@ -156,6 +156,14 @@ fn planted_bugs_that_block_or_mislead_a_client_are_caught() {
     assert_caught(RECIPES, 200, "discard-overtaken-reads", "writes behind");
 }
 
+/// The seeds take turns with even, mixed and plain groups. Only a mixed one can disagree.
+#[test]
+fn planted_partitioner_bugs_are_caught() {
+    let config = RunConfig { seconds: 40, ..RECIPES };
+    assert_caught_by(config.clone(), 3..200, "release-running-item", "while its work was running");
+    assert_caught_by(config, (1..200).step_by(3), "divide-evenly-alone", "had no owner");
+}
+
 #[test]
 fn healthy_tasks_survive_misbehaving_workers() {
     let report = assert_passes(WORKERS, 2);

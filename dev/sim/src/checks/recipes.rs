@@ -14,6 +14,7 @@ pub(crate) mod functions;
 pub(crate) mod handlers;
 pub(crate) mod jobs;
 pub(crate) mod limits;
+pub(crate) mod partitions;
 mod queue_items;
 pub(crate) mod schedules;
 pub(crate) mod submits;
@@ -22,7 +23,7 @@ pub(crate) mod workers;
 
 use std::collections::BTreeMap;
 
-use pinfold_state::{Applied, Entry, StateMachine, TreeEventKind};
+use pinfold_state::{Applied, Body, Entry, StateMachine, TreeEventKind};
 
 use crate::checks::payload::last_u64;
 use assignments::{AssignmentId, Assignments};
@@ -33,6 +34,7 @@ use functions::FunctionChecks;
 use handlers::{Handler, HandlerChecks};
 use jobs::JobChecks;
 use limits::LimitChecks;
+use partitions::Partitions;
 use queue_items::QueueItems;
 use schedules::{SCHEDULED, Schedules};
 use submits::SubmitChecks;
@@ -47,6 +49,9 @@ pub(crate) const GUARDED: &str = "/guarded";
 pub(crate) const PARTITIONS: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// The root znode of the partitioner.
 pub(crate) const PARTITIONED: &str = "/shards";
+/// How long before the recipes are closed every partition must have its final owner. That leaves
+/// each owner the time to begin another step.
+const SETTLED_MS: u64 = 2000;
 
 /// The election whose candidates campaign for one term after another.
 pub(crate) const TERMS: &str = "/terms";
@@ -72,6 +77,7 @@ pub(crate) struct RecipeChecks {
     /// session may own the claim by the time that the delete is applied.
     revocations: Vec<(i64, String)>,
     pub(crate) exclusion: Exclusion,
+    pub(crate) partitions: Partitions,
     pub(crate) tasks: Tasks,
     pub(crate) submits: SubmitChecks,
     pub(crate) items: QueueItems,
@@ -107,10 +113,11 @@ impl RecipeChecks {
             match event.kind {
                 TreeEventKind::Deleted => {
                     let is_declared = self.end_revocation(entry.session_id, path);
-                    if let Some(claim) = self.claims.remove(path)
-                        && (is_declared || claim.owner != entry.session_id)
-                    {
+                    let Some(claim) = self.claims.remove(path) else { continue };
+                    if is_declared || claim.owner != entry.session_id {
                         self.exclusion.on_revoked(claim.token);
+                    } else if !matches!(entry.body, Body::CloseSession) {
+                        self.partitions.on_released(claim.token);
                     }
                 }
                 TreeEventKind::Created | TreeEventKind::DataChanged => {
@@ -124,6 +131,7 @@ impl RecipeChecks {
                         self.additions.on_change(data)?;
                     }
                     self.check_guarded(path, data)?;
+                    self.partitions.on_write(path, data)?;
                 }
                 TreeEventKind::ChildrenChanged => {}
             }
@@ -183,9 +191,11 @@ impl RecipeChecks {
         if let Some((awaited, count)) = self.waiting.iter().find(|(_, count)| **count > 0) {
             return Err(format!("{count} callers are still waiting for {awaited}"));
         }
-        let mut resources = PARTITIONS.into_iter().map(claim_path).chain([TERMS.to_owned()]);
-        if let Some(path) = resources.find(|path| !self.exclusion.is_held(path, closing_ms)) {
-            return Err(format!("{path} had no holder at {closing_ms} ms, after faults had ended"));
+        self.partitions.check_shares(&self.exclusion, closing_ms - SETTLED_MS)?;
+        if !self.exclusion.is_held(TERMS, closing_ms) {
+            return Err(format!(
+                "{TERMS} had no holder at {closing_ms} ms, after faults had ended"
+            ));
         }
         match self.claims.first_key_value() {
             Some((path, claim)) => Err(format!(

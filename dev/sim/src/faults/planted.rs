@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 82] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 84] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -242,6 +242,16 @@ impl Bug {
             "schedule-without-lead",
             recipes("schedule-without-lead"),
             "a master submits a due task without checking that it is still the leader",
+        ),
+        (
+            "release-running-item",
+            recipes("release-running-item"),
+            "a partitioner releases a revoked item while its work is still running",
+        ),
+        (
+            "divide-evenly-alone",
+            recipes("divide-evenly-alone"),
+            "a member divides the items evenly although another member does not",
         ),
         (
             "retry-together",

@@ -82,7 +82,7 @@ pub(crate) async fn run(
     servers: String,
     host: Host,
     (seed, number): (u64, u64),
-    phase: CurrentPhase,
+    (phase, run_seed): (CurrentPhase, u64),
     bug: Option<Bug>,
 ) {
     let mut random = Random::new(seed);
@@ -114,7 +114,7 @@ pub(crate) async fn run(
     if number != 2 {
         tokio::spawn(tasks::run_claimers(user()));
     }
-    tokio::spawn(partitions::join(user()));
+    tokio::spawn(partitions::join(user(), run_seed));
     tokio::spawn(barriers::enter_and_leave(user()));
     tokio::spawn(counter::add(user()));
     if number < 2 {
@@ -192,6 +192,11 @@ impl User {
         self.serial >> 24 & 0xff
     }
 
+    /// Returns the ID of this user among the users of all processes.
+    fn holder(&self) -> u64 {
+        self.serial >> 24
+    }
+
     /// Returns the current session ID, or 0 if there is no session.
     fn session(&self) -> i64 {
         self.client.session().map_or(0, |own| own.id)
@@ -213,7 +218,7 @@ impl User {
 
     /// Records that this user currently believes it holds a share of `resource`.
     fn check_held(&self, resource: &str, share: Share, token: i64) {
-        let (holder, now_ms) = (self.serial >> 24, self.now_ms());
+        let (holder, now_ms) = (self.holder(), self.now_ms());
         self.check(|checks| {
             checks.recipes.exclusion.check_held(resource, share, (token, holder), now_ms)
         });

@@ -61,7 +61,7 @@ impl Exclusion {
         (token, holder): (i64, u64),
         now_ms: u64,
     ) -> Result<(), String> {
-        if self.revoked.contains(&token) {
+        if self.is_revoked(token) {
             return Ok(());
         }
         let tenures = self.by_resource.entry(resource.to_owned()).or_default();
@@ -100,8 +100,18 @@ impl Exclusion {
     /// Returns `true` if `resource` had a holder at `at_ms`. Tenures older than `RETENTION_MS` may
     /// have been discarded.
     pub(crate) fn is_held(&self, resource: &str, at_ms: u64) -> bool {
+        self.holder(resource, at_ms).is_some()
+    }
+
+    /// Returns the ID of a holder that `resource` had at `at_ms`.
+    pub(crate) fn holder(&self, resource: &str, at_ms: u64) -> Option<u64> {
         let mut tenures = self.by_resource.get(resource).into_iter().flatten();
-        tenures.any(|tenure| tenure.covers(at_ms))
+        tenures.find(|tenure| tenure.covers(at_ms)).map(|tenure| tenure.holder)
+    }
+
+    /// Returns `true` if the claim `token` was deleted, but not by its holder.
+    pub(crate) fn is_revoked(&self, token: i64) -> bool {
+        self.revoked.contains(&token)
     }
 
     /// Exempts the claim `token` from the check because its holder did not delete it.

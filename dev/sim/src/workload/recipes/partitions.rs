@@ -1,5 +1,7 @@
 //! A workload in which the members of a group share a fixed set of partitions.
 
+mod run;
+
 use std::time::Duration;
 
 use pinfold_recipes::{PartitionEvent, Partitioner};
@@ -8,20 +10,29 @@ use tokio::time::sleep;
 use super::User;
 use crate::Random;
 use crate::checks::recipes::exclusion::Share;
+use crate::checks::recipes::partitions::Member;
 use crate::checks::recipes::{PARTITIONED, PARTITIONS, claim_path};
 use crate::world::phase::Phase;
 
 /// Repeatedly joins and leaves the group. After `Phase::Finishing` begins, the user remains a
 /// member until `Phase::Closing`.
-pub(super) async fn join((mut user, mut random): (User, Random)) {
+///
+/// The seeds take turns with groups in which all members, half of them and none divide evenly. Each
+/// membership either reads the partitioner's events or uses its run.
+pub(super) async fn join((mut user, mut random): (User, Random), run_seed: u64) {
+    let is_even = match run_seed % 3 {
+        0 => true,
+        1 => user.number % 2 == 0,
+        _ => false,
+    };
     while !user.phase.is_closing() {
         // Some members have a capacity of 0. Client 0 always has capacity, so that every partition
         // can be assigned.
         let capacity = if user.number == 0 { 1 } else { random.below(3) as u32 };
         let (id, names) = (format!("p{}", user.number), PARTITIONS.map(str::to_owned));
-        let joining = Partitioner::start(&user.client, PARTITIONED, &id, names, capacity);
+        let builder = Partitioner::builder(&user.client, PARTITIONED, &id, names);
         let joined = tokio::select! {
-            joined = joining => joined,
+            joined = builder.capacity(capacity).even(is_even).start() => joined,
             () = user.phase.reached(Phase::Closing) => return,
         };
         let partitioner = match joined {
@@ -31,10 +42,21 @@ pub(super) async fn join((mut user, mut random): (User, Random)) {
                 continue;
             }
         };
-        user.hold_partitions(&partitioner, &mut random).await;
-        if random.one_in(4) {
-            drop(partitioner);
-        } else if let Err(error) = partitioner.close().await
+        let member = Member { holder: user.holder(), capacity, is_even };
+        user.recorder.with(|checks| checks.recipes.partitions.on_join(user.number, member));
+
+        let left = if random.one_in(2) {
+            user.run_partitions(partitioner, &mut random).await
+        } else {
+            user.hold_partitions(&partitioner, &mut random).await;
+            if random.one_in(4) {
+                drop(partitioner);
+                Ok(())
+            } else {
+                partitioner.close().await
+            }
+        };
+        if let Err(error) = left
             && error.name() != "CLAIM_LOST"
         {
             user.recover("leaving the partitioner", error).await;
