@@ -45,9 +45,9 @@
 //! - `exclusion`: A lock, permit, leadership, name, partition or item never has more simultaneous
 //!   holders than it allows.
 //! - `partitions`: No step begins after a rival's, and no checkpoint goes backwards. Unless its
-//!   hold is lost, work keeps its partition and can write until it returns. A member's calls for one
-//!   partition never overlap. In the end, every partition has an owner, and the shares are even if
-//!   all members ask for that.
+//!   hold is lost, work keeps its partition and can write until it returns. A member's calls for
+//!   one partition never overlap. In the end, every partition has an owner, and the shares are even
+//!   if all members ask for that.
 //! - `tasks`: Each task has exactly one znode at every zxid. It ends as one dead letter, or as one
 //!   result committed under its current assignment.
 //! - `queue_items`: Each item is enqueued once and delivered to one consumer, even if replies are
