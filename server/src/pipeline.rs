@@ -32,6 +32,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use pinfold_replication::internal::step_shared;
 use pinfold_replication::{
     Consensus, EntryKind, Error as ConsensusError, NodeId, RaftNode, internal,
 };
@@ -294,7 +295,7 @@ impl Pipeline {
         match frame {
             Frame::Raft(message) | Frame::SnapshotEnd(message) => {
                 self.followers.record_message(from);
-                match self.consensus.step(&message) {
+                match step_shared(&mut self.consensus, &message) {
                     Err(error @ ConsensusError::BadMessage { .. }) => {
                         tracing::warn!(from, %error, "dropping an invalid consensus message");
                         Ok(())

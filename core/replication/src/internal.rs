@@ -1,6 +1,18 @@
 //! The exports that only Pinfold's own crates use. They can change with any release.
 
-use crate::{LogStore, NodeId, RaftNode};
+use bytes::Bytes;
+
+use crate::{Error, LogStore, NodeId, RaftNode};
+
+/// Processes a message like [`Consensus::step`](crate::Consensus::step), but copies less. `node`
+/// may keep a message of 32 KiB or more, so such a message must not be part of a larger buffer.
+///
+/// # Errors
+///
+/// Fails under the same conditions as `step`.
+pub fn step_shared<L: LogStore>(node: &mut RaftNode<L>, message: &Bytes) -> Result<(), Error> {
+    node.step_shared(message)
+}
 
 /// Makes `node` keep running during its log syncs. From now on, the caller must call
 /// [`RaftNode::poll_persist`] before it waits for messages.

@@ -11,6 +11,13 @@ use crate::store::{EntryKind, LogEntry, SnapshotMeta};
 use crate::{Error, Membership, translate};
 
 const VERSION: u8 = 1;
+/// The space that is reserved for the fields other than the entries, in bytes.
+const FIELD_BYTES: usize = 160;
+/// The size of an entry's index, term, kind and length, in bytes.
+const ENTRY_HEADER_BYTES: usize = 21;
+/// The size of the smallest message whose entries are not copied out of it, in bytes. A smaller
+/// message may be part of a much larger read buffer, which its entries must not keep alive.
+const MIN_SHARED_BYTES: usize = 32 << 10;
 
 /// The message types that servers exchange. A type is encoded as its index in this array.
 const KINDS: [MessageType; 13] = [
@@ -34,7 +41,8 @@ const KINDS: [MessageType; 13] = [
 /// The sender and the recipient are encoded as `raft` IDs, without conversion to `NodeId`.
 pub(crate) fn encode(message: &Message) -> Option<Bytes> {
     let kind = KINDS.iter().position(|kind| *kind == message.get_msg_type())?;
-    let mut out = BytesMut::with_capacity(160);
+    let sizes = message.entries.iter().map(|entry| ENTRY_HEADER_BYTES + entry.data.len());
+    let mut out = BytesMut::with_capacity(FIELD_BYTES + sizes.sum::<usize>());
     // The checksum covers the rest of the message, so it is filled in last.
     out.put_u32_le(0);
     out.put_u8(VERSION);
@@ -83,6 +91,25 @@ pub(crate) fn encode(message: &Message) -> Option<Bytes> {
 
 /// Decodes a message that was produced by [`encode`].
 pub(crate) fn decode(bytes: &[u8]) -> Result<Message, Error> {
+    decode_with(bytes, |_, data| Bytes::copy_from_slice(data))
+}
+
+/// Decodes a message for a node whose log ends at `last_index`. The entries of a large message
+/// share its buffer, which is freed when the last of them leaves the cache of the log.
+///
+/// If the message repeats entries, the node may keep only a few of the others, so they are copied.
+pub(crate) fn decode_shared(bytes: &Bytes, last_index: u64) -> Result<Message, Error> {
+    decode_with(bytes, |message, data| {
+        if bytes.len() >= MIN_SHARED_BYTES && message.index >= last_index {
+            bytes.slice_ref(data)
+        } else {
+            Bytes::copy_from_slice(data)
+        }
+    })
+}
+
+/// Decodes a message, and calls `keep` to take ownership of the data of each entry.
+fn decode_with(bytes: &[u8], keep: impl Fn(&Message, &[u8]) -> Bytes) -> Result<Message, Error> {
     let invalid = |reason: &str| Error::BadMessage { reason: reason.to_owned() };
     let truncated = || invalid("the message is truncated");
     let mut input = bytes;
@@ -96,7 +123,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Message, Error> {
             reason: format!("unsupported format version {version}, expected {VERSION}"),
         });
     }
-    decode_fields(&mut input)
+    decode_fields(&mut input, keep)
         .ok_or_else(truncated)?
         .ok_or_else(|| invalid("a field has an invalid value"))
 }
@@ -117,7 +144,10 @@ pub fn commit_notice(bytes: &[u8]) -> Option<u64> {
 
 /// Decodes the fields that follow the version. Returns `None` if the input is truncated and
 /// `Some(None)` if a field is invalid.
-fn decode_fields(input: &mut &[u8]) -> Option<Option<Message>> {
+fn decode_fields(
+    input: &mut &[u8],
+    keep: impl Fn(&Message, &[u8]) -> Bytes,
+) -> Option<Option<Message>> {
     let mut message = Message::default();
     let kind = KINDS.get(usize::from(input.try_get_u8().ok()?)).copied();
     message.reject = input.try_get_u8().ok()? != 0;
@@ -131,12 +161,12 @@ fn decode_fields(input: &mut &[u8]) -> Option<Option<Message>> {
     message.request_snapshot = input.try_get_u64_le().ok()?;
     message.reject_hint = input.try_get_u64_le().ok()?;
     message.priority = input.try_get_u64_le().ok()? as i64;
-    message.context = take_bytes(input)?;
+    message.context = Bytes::copy_from_slice(take_bytes(input)?);
 
     if input.try_get_u8().ok()? == 1 {
         let index = input.try_get_u64_le().ok()?;
         let term = input.try_get_u64_le().ok()?;
-        let Some(membership) = Membership::decode(&take_bytes(input)?) else {
+        let Some(membership) = Membership::decode(take_bytes(input)?) else {
             return Some(None);
         };
         message.set_snapshot(translate::snapshot_to_raft(&SnapshotMeta {
@@ -150,7 +180,7 @@ fn decode_fields(input: &mut &[u8]) -> Option<Option<Message>> {
         let index = input.try_get_u64_le().ok()?;
         let term = input.try_get_u64_le().ok()?;
         let kind = EntryKind::from_u8(input.try_get_u8().ok()?);
-        let data = take_bytes(input)?;
+        let data = keep(&message, take_bytes(input)?);
         let entry = kind.map(|kind| LogEntry { index, term, kind, data });
         let Some(Ok(entry)) = entry.map(translate::entry_to_raft) else { return Some(None) };
         message.mut_entries().push(entry);
@@ -170,14 +200,9 @@ fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
     out.put_slice(bytes);
 }
 
-fn take_bytes(input: &mut &[u8]) -> Option<Bytes> {
+fn take_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = input.try_get_u32_le().ok()? as usize;
-    if input.remaining() < length {
-        return None;
-    }
-    let (head, rest) = input.split_at(length);
-    *input = rest;
-    Some(Bytes::copy_from_slice(head))
+    input.split_off(..length)
 }
 
 #[cfg(test)]
@@ -228,5 +253,20 @@ mod tests {
             flipped[at] ^= 0x10;
             assert!(decode(&flipped).is_err());
         }
+    }
+
+    #[test]
+    fn only_a_large_message_of_new_entries_is_kept_alive() {
+        let is_kept = |size: usize, last_index: u64| {
+            let mut message = Message { index: 4, ..sample_message() };
+            message.entries[0].data = vec![7; size].into();
+            let bytes = encode(&message).unwrap();
+            let decoded = decode_shared(&bytes, last_index).unwrap();
+            assert_eq!(decoded, message);
+            !bytes.is_unique()
+        };
+        assert!(is_kept(MIN_SHARED_BYTES, 4));
+        assert!(!is_kept(MIN_SHARED_BYTES, 5));
+        assert!(!is_kept(MIN_SHARED_BYTES / 2, 4));
     }
 }

@@ -122,6 +122,37 @@ impl<L: LogStore> RaftNode<L> {
         self.raw.raft.r.raft_log.store.store
     }
 
+    pub(crate) fn step_shared(&mut self, bytes: &Bytes) -> Result<(), Error> {
+        let last_index = self.raw.raft.raft_log.last_index();
+        self.step_message(message::decode_shared(bytes, last_index)?)
+    }
+
+    fn step_message(&mut self, mut message: Message) -> Result<(), Error> {
+        let to = translate::id_from_raft(message.to);
+        if to != self.id() {
+            return Err(Error::BadMessage {
+                reason: format!("addressed to server {to}, but this is server {}", self.id()),
+            });
+        }
+        if !self.admit(&mut message)? {
+            return Ok(());
+        }
+
+        let result = match message.get_msg_type() {
+            MessageType::MsgHeartbeatResponse => self.step_heartbeat_response(message),
+            MessageType::MsgAppend => self.step_append(message),
+            _ => self.raw.step(message),
+        };
+        // If the role or the term has changed, `raft` has drawn a random timeout.
+        self.reset_election_timeout();
+        match result {
+            // `StepPeerNotFound` means that the sender has been removed or has not been added yet,
+            // so the message can be ignored.
+            Ok(()) | Err(raft::Error::StepPeerNotFound) => Ok(()),
+            Err(error) => Err(self.raft_error(error)),
+        }
+    }
+
     fn role(&self) -> Role {
         match self.raw.raft.state {
             StateRole::Leader => Role::Leader,
@@ -448,30 +479,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
     }
 
     fn step(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        let mut message = message::decode(bytes)?;
-        let to = translate::id_from_raft(message.to);
-        if to != self.id() {
-            return Err(Error::BadMessage {
-                reason: format!("addressed to server {to}, but this is server {}", self.id()),
-            });
-        }
-        if !self.admit(&mut message)? {
-            return Ok(());
-        }
-
-        let result = match message.get_msg_type() {
-            MessageType::MsgHeartbeatResponse => self.step_heartbeat_response(message),
-            MessageType::MsgAppend => self.step_append(message),
-            _ => self.raw.step(message),
-        };
-        // If the role or the term has changed, `raft` has drawn a random timeout.
-        self.reset_election_timeout();
-        match result {
-            // `StepPeerNotFound` means that the sender has been removed or has not been added yet,
-            // so the message can be ignored.
-            Ok(()) | Err(raft::Error::StepPeerNotFound) => Ok(()),
-            Err(error) => Err(self.raft_error(error)),
-        }
+        self.step_message(message::decode(bytes)?)
     }
 
     fn has_caught_up(&self, peer: NodeId) -> bool {

@@ -12,6 +12,9 @@ use pinfold_proto::Configuration;
 const MAX_FRAME: usize = 256 << 20;
 /// The maximum number of bytes to preallocate for an incomplete frame.
 const MAX_RESERVE: usize = 1 << 20;
+/// The size of a read buffer that several frames share, in bytes. The consensus layer keeps
+/// messages of 32 KiB or more without copying them, so those must not fit.
+const READ_BUFFER_BYTES: usize = 16 << 10;
 /// The size of the length and checksum fields, in bytes.
 const HEADER_BYTES: usize = 8;
 
@@ -158,6 +161,16 @@ impl Frame {
         out[start + 4..start + HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
     }
 
+    /// Appends the bytes that precede `message` in an encoded [`Frame::Raft`] to `out`.
+    pub(crate) fn encode_raft_prefix(message: &[u8], out: &mut BytesMut) {
+        let mut checksum = crc32fast::Hasher::new();
+        checksum.update(&[RAFT]);
+        checksum.update(message);
+        out.put_u32_le(1 + message.len() as u32);
+        out.put_u32_le(checksum.finalize());
+        out.put_u8(RAFT);
+    }
+
     /// Returns the approximate size of the encoded frame, in bytes.
     pub(crate) fn approximate_size(&self) -> usize {
         match self {
@@ -176,18 +189,20 @@ impl Frame {
         }
     }
 
-    /// Removes and decodes the first frame in `input`. Returns `None` if the frame is incomplete.
+    /// Removes and decodes the first frame in `input`. If the frame is incomplete, makes room in
+    /// `input` for the next read and returns `None`.
     pub(crate) fn decode(input: &mut BytesMut) -> Result<Option<Frame>, InvalidFrame> {
-        let Some(header) = input.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
+        let Some(header) = input.first_chunk::<HEADER_BYTES>() else {
+            make_room(input, HEADER_BYTES);
+            return Ok(None);
+        };
         let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
         let checksum = u32::from_le_bytes([header[4], header[5], header[6], header[7]]);
         if length == 0 || length > MAX_FRAME {
             return Err(InvalidFrame("length out of range"));
         }
         if input.len() < HEADER_BYTES + length {
-            // The length field has not been verified yet and could be corrupt, so we limit the size
-            // of the allocation.
-            input.reserve((HEADER_BYTES + length - input.len()).min(MAX_RESERVE));
+            make_room(input, HEADER_BYTES + length);
             return Ok(None);
         }
         input.advance(HEADER_BYTES);
@@ -242,6 +257,22 @@ impl Frame {
             _ => Err(InvalidFrame("unknown frame kind")),
         }
     }
+}
+
+/// Makes room for more of the first `size` bytes, of which `input` has only a part.
+///
+/// A large frame gets a buffer of exactly its size, so that no other frame keeps it alive.
+/// `BytesMut::reserve` would round the size up, and reuse the buffer of an earlier frame.
+fn make_room(input: &mut BytesMut, size: usize) {
+    if input.capacity() >= size.min(MAX_RESERVE.max(input.len() + 1)) {
+        return;
+    }
+    // The length field has not been verified yet and could be corrupt, so the buffer only grows
+    // with the bytes that have arrived.
+    let capacity = size.clamp(READ_BUFFER_BYTES, 2 * input.len() + MAX_RESERVE);
+    let mut buffer = BytesMut::with_capacity(capacity);
+    buffer.extend_from_slice(input);
+    *input = buffer;
 }
 
 fn session_ids(body: &[u8]) -> Result<Vec<i64>, InvalidFrame> {
@@ -321,6 +352,31 @@ mod tests {
                 // input. Any other corruption causes an error.
                 assert!(!matches!(Frame::decode(&mut corrupted), Ok(Some(_))), "{frame:?} at {at}");
             }
+        }
+    }
+
+    #[test]
+    fn no_frame_keeps_a_larger_frames_buffer_alive() {
+        let sizes = [10, 5 * MAX_RESERVE, 10, 40_000, 300_000, 40_000, 10_000, 10_000, 10];
+        let mut wire = BytesMut::new();
+        for size in sizes {
+            Frame::Raft(vec![7; size].into()).encode(&mut wire);
+        }
+
+        let mut input = BytesMut::new();
+        for size in sizes {
+            let message = loop {
+                if let Some(Frame::Raft(message)) = Frame::decode(&mut input).unwrap() {
+                    break message;
+                }
+                let room = input.capacity() - input.len();
+                assert!(room > 0);
+                input.put(wire.split_to(room.min(wire.len())));
+            };
+            assert!(message == vec![7; size]);
+            // The frame ends its buffer, or it is in one of the small ones.
+            let limit = if size > READ_BUFFER_BYTES { 0 } else { READ_BUFFER_BYTES };
+            assert!(input.capacity() <= limit, "{} bytes after {size}", input.capacity());
         }
     }
 }

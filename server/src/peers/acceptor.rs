@@ -119,7 +119,7 @@ impl Acceptor {
         hello: Hello,
         welcome: &HelloResponse,
     ) -> std::io::Result<()> {
-        let mut input = BytesMut::with_capacity(64 << 10);
+        let mut input = BytesMut::new();
         let mut incoming = IncomingSnapshot::default();
         loop {
             while let Some(mut frame) = Frame::decode(&mut input).map_err(std::io::Error::other)? {
@@ -147,7 +147,6 @@ impl Acceptor {
                     welcome.send(&mut socket).await?;
                 }
             }
-            input.reserve(64 << 10);
             if socket.read_buf(&mut input).await? == 0 {
                 return Ok(());
             }
@@ -195,7 +194,6 @@ async fn divert(
             }
             let _ = inbox.send(Message::Peer { from, frame });
         }
-        input.reserve(64 << 10);
     }
     Ok(())
 }

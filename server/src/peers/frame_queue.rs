@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use pinfold_system::internal::lock;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, WriteHalf};
 use tokio::sync::Notify;
@@ -24,6 +24,9 @@ const MAX_QUEUED_BYTES: usize = 256 << 20;
 const WRITE_BATCH_BYTES: usize = 256 << 10;
 /// The size of the largest frame that the sender writes itself, in bytes.
 const MAX_INLINE_BYTES: usize = 4 << 10;
+/// The size of the largest consensus message that is copied into a batch, in bytes. For a larger
+/// one, a write of its own costs less than the copy.
+const MAX_COPIED_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
 enum Queued {
@@ -45,6 +48,21 @@ impl Queued {
         match self {
             Queued::Frame(frame) => frame.encode(out),
             Queued::Rest(bytes) => out.extend_from_slice(&bytes),
+        }
+    }
+
+    /// Appends the frame to `batch`, except for a large consensus message. Returns that message,
+    /// which must be written directly after the batch.
+    fn add_to(self, batch: &mut BytesMut) -> Option<Bytes> {
+        match self {
+            Queued::Frame(Frame::Raft(message)) if message.len() > MAX_COPIED_BYTES => {
+                Frame::encode_raft_prefix(&message, batch);
+                Some(message)
+            }
+            other => {
+                other.encode(batch);
+                None
+            }
         }
     }
 }
@@ -146,17 +164,21 @@ impl FrameReceiver {
             let Some(idle) = lock(&self.1.state).output.take() else { return Ok(()) };
             output = idle;
             let mut size = first.size();
-            first.encode(&mut out);
-            while out.len() < WRITE_BATCH_BYTES
+            let mut large = first.add_to(&mut out);
+            while large.is_none()
+                && out.len() < WRITE_BATCH_BYTES
                 && let Ok(queued) = self.0.try_recv()
             {
                 size += queued.size();
-                queued.encode(&mut out);
+                large = queued.add_to(&mut out);
             }
             lock(&self.1.state).queued_bytes -= size;
             // Avoid vectored writes, which raise `SIGPIPE` if the peer has disconnected. The flush
             // is needed for TLS.
             output.write_all(&out).await?;
+            if let Some(message) = large {
+                output.write_all(&message).await?;
+            }
             output.flush().await?;
             out.clear();
         }
@@ -190,5 +212,23 @@ mod tests {
         tokio::join!(writing, peer.read_exact(queued)).1.unwrap();
         assert_eq!(received, expected);
         assert_eq!(peer.read(&mut [0]).await.unwrap(), 0, "the connection is closed");
+    }
+
+    #[tokio::test]
+    async fn large_messages_keep_their_encoding_and_their_order() {
+        let (sender, mut receiver) = frame_queue();
+        let (socket, mut peer) = duplex(1000);
+        let large = MAX_COPIED_BYTES + 1;
+        let mut expected = BytesMut::new();
+        for (byte, size) in (0..).zip([large, 10, large, large, MAX_COPIED_BYTES, 10]) {
+            let frame = Frame::Raft(Bytes::from(vec![byte; size]));
+            frame.encode(&mut expected);
+            sender.send(frame);
+        }
+        drop(sender);
+        let mut received = Vec::new();
+        let writing = receiver.write_to(Socket::Boxed(Box::new(socket)));
+        tokio::join!(writing, peer.read_to_end(&mut received)).1.unwrap();
+        assert!(received == expected);
     }
 }
