@@ -330,7 +330,8 @@ impl ReadContext<'_> {
         // The client passes one event to all of its watches on the path.
         let covered: HashSet<_> = persistent.iter().copied().collect();
         let one_shot = events.into_iter().map(|(kind, path)| (kind, path.as_str()));
-        let one_shot = one_shot.filter(|event| !covered.contains(event));
+        let one_shot =
+            one_shot.filter(|event| !covered.contains(event) && !missed.is_hidden(event.1));
         for (kind, path) in persistent.into_iter().chain(one_shot) {
             let mut event = BytesMut::new();
             reply::event(&mut event, kind, path, -1);

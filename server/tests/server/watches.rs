@@ -46,3 +46,27 @@ fn legacy_set_watches_reports_a_missed_deletion() {
     assert_eq!(resumed.code(OpCode::SetWatches, &request), ErrorCode::Ok);
     assert_eq!(resumed.take_events(), [(DELETED, path)]);
 }
+
+#[test]
+fn restored_watches_report_only_readable_znodes() {
+    use pinfold_proto::records::SetAclRequest;
+    use pinfold_proto::{Acl, Id, Perms};
+
+    let target = Target::start();
+    let mut owner = target.connect();
+    assert_eq!(owner.auth("digest", "owner:secret"), Some(ErrorCode::Ok));
+    let [private, public] =
+        ["/private", "/public"].map(|name| owner.create(&target.path(name), ""));
+    let acl = vec![Acl { perms: Perms::ALL, id: Id::new("auth", "") }];
+    let restrict = SetAclRequest { path: private.clone(), acl, version: -1 };
+    assert_eq!(owner.code(OpCode::SetAcl, &restrict), ErrorCode::Ok);
+
+    let paths = || vec![private.clone(), public.clone()];
+    let request = SetWatches { relative_zxid: 0, data: paths(), exist: paths(), child: paths() };
+    for (mut client, expected) in [(target.connect(), [0, 3]), (owner, [3, 3])] {
+        assert_eq!(client.code(OpCode::SetWatches, &request), ErrorCode::Ok);
+        let events = client.take_events();
+        let count = |path| events.iter().filter(|(_, other)| other == path).count();
+        assert_eq!([&private, &public].map(count), expected, "{events:?}");
+    }
+}

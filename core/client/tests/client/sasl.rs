@@ -152,3 +152,48 @@ async fn invalid_sasl_responses_fail_authentication() {
         thread.join().unwrap();
     }
 }
+
+#[tokio::test]
+async fn changes_that_only_its_identity_may_read_reach_a_client_that_reconnects() {
+    use pinfold_client::EventKind::{ChildrenChanged, Created, DataChanged};
+    use pinfold_server::embedded::Link;
+
+    let dir = tempfile::tempdir().unwrap();
+    let server = serve(&dir, "127.0.0.1:0", &[]);
+    let mine = [Acl { perms: Perms::ALL, id: Id::new("auth", "") }];
+    for root in ["/sasl", "/option", "/added"] {
+        let connect = async || {
+            let mut options = options(server.address());
+            match root {
+                "/sasl" => options.sasl = Some(Sasl::digest_md5("bob", "secret")),
+                "/option" => options.auth.push(("digest".to_owned(), "bob:secret".into())),
+                _ => {}
+            }
+            let client = Client::connect(options).await.unwrap();
+            if root == "/added" {
+                client.add_auth("digest", "bob:secret").await.unwrap();
+            }
+            client
+        };
+        let (writer, watcher) = (connect().await, connect().await);
+        let child = format!("{root}/child");
+        writer.create(root, "", CreateMode::Persistent, &mine).await.unwrap();
+        let (_, _, data) = watcher.get_watch(root).await.unwrap();
+        let (_, _, children) = watcher.get_children_watch(root).await.unwrap();
+        let (_, existence) = watcher.exists_watch(&child).await.unwrap();
+
+        let session = watcher.session().map(|session| session.id);
+        server.set_link(session, Link::Cut);
+        watcher.states().wait_for(|state| *state == SessionState::Suspended).await.unwrap();
+        writer.set(root, "new", -1).await.unwrap();
+        writer.create(&child, "", CreateMode::Persistent, &mine).await.unwrap();
+        server.set_link(session, Link::Open);
+
+        for (mut watch, kind) in
+            [(data, DataChanged), (children, ChildrenChanged), (existence, Created)]
+        {
+            let event = tokio::time::timeout(PATIENCE, watch.next()).await.expect(root);
+            assert_eq!(event.unwrap().kind, kind, "{root}");
+        }
+    }
+}

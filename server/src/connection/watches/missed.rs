@@ -54,6 +54,12 @@ impl<'a> MissedChanges<'a> {
         }
     }
 
+    /// Returns `true` if the znode exists and the client may not read it. Its one-shot watches are
+    /// then used up without an event, like those of a connected client.
+    pub(crate) fn is_hidden(&self, path: &str) -> bool {
+        self.state.node_at(path).is_some_and(|node| !acl::allows(&node.acl, Perms::READ, self.ids))
+    }
+
     /// Returns the events for the persistent and recursive watches in `request`. Deletions come
     /// first, with children before their parents.
     ///
