@@ -70,6 +70,10 @@ impl Server {
     /// be lost. The address and the data directory are kept for [`Server::restart`].
     pub fn crash(&mut self) {
         self.shut_down(Message::Crash);
+        // The tasks have been dropped, but the output of each connection still owns its socket.
+        for connection in self.shared.connections.all() {
+            connection.close_output();
+        }
         let addresses = [Some(&*self.address), self.secure_address(), self.admin_address()];
         self.reserved = addresses.into_iter().flatten().filter_map(reserve).collect();
     }

@@ -183,3 +183,11 @@ async fn stepping_the_clock_affects_timestamps_but_not_sessions() {
     server.step_clock(-2 * HOUR_MS);
     assert!(ctime("/earlier").await < before);
 }
+
+#[test]
+fn a_crash_closes_the_connections() {
+    let mut server = server();
+    let mut client = pinfold_testkit::RawClient::connect(&server.address());
+    server.crash();
+    assert_eq!(client.frame(), None);
+}
