@@ -154,6 +154,7 @@ impl LineReader {
         }
 
         self.check_keys(&part, first)?;
+        self.warn_of_byte_order_mark(&part, first);
         if self.is_named {
             self.warn_of_blank_payloads(&part, first);
         }
@@ -173,6 +174,22 @@ impl LineReader {
             ));
         }
         Ok(Some(line))
+    }
+
+    /// Warns once if a line in `part` starts with a byte order mark. `first` is the number of its
+    /// first line. Concatenated files can have a mark on any line.
+    ///
+    /// The mark is not removed, because an existing job may have it in its key.
+    fn warn_of_byte_order_mark(self, part: &[u8], first: usize) {
+        let is_utf16 = first == 1 && matches!(part, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+        let mut lines = (first..).zip(part.split(|byte| *byte == b'\n'));
+        let marked = lines.find(|(_, line)| is_utf16 || line.starts_with("\u{feff}".as_bytes()));
+        let Some((number, _)) = marked else { return };
+        let field = if self.is_keyed { "key" } else { "payload" };
+        print_error(format_args!(
+            "warning: line {number} starts with a byte order mark, which becomes part of its \
+             {field}; save the input as UTF-8 without the mark"
+        ));
     }
 
     /// Warns once if `part` has blank payloads. `first` is the number of its first line.

@@ -169,3 +169,19 @@ fn metadata_flag_applies_to_tasks_and_schedules() {
     let invalid = run(&server, &["queue", "submit", "/q", "x", "--metadata", "query"]);
     assert!(text(&invalid.stderr).contains("expected NAME=VALUE"), "{invalid:?}");
 }
+
+#[test]
+fn byte_order_mark_causes_a_warning() {
+    let server = server();
+    for (flags, input, line, field) in [
+        (&["--keyed"][..], "\u{feff}a\tone\nb\ttwo\n", 1, "key"),
+        (&[], "one\n\u{feff}two\n", 2, "payload"),
+    ] {
+        let output = submit_lines(&server, flags, input);
+        assert_eq!(text(&output.stdout).lines().count(), 2);
+        let expected =
+            format!("line {line} starts with a byte order mark, which becomes part of its {field}");
+        assert!(text(&output.stderr).contains(&expected), "{output:?}");
+    }
+    assert_eq!(text(&submit_keyed(&server, "c\t\u{feff}three\n").stderr), "");
+}
