@@ -211,6 +211,11 @@ impl Origins {
         self.settings.get(name).map(|origin| &*origin.place)
     }
 
+    /// Returns the value of the named setting as it was written, or `None` if it is not set.
+    pub(super) fn value(&self, name: &str) -> Option<&str> {
+        self.settings.get(name).map(|origin| &*origin.value)
+    }
+
     /// Returns the source of the setting called `name`, using a case-insensitive comparison.
     pub(crate) fn find_ignoring_case(&self, name: &str) -> Option<&str> {
         let is_match = |other: &&String| other.eq_ignore_ascii_case(name);

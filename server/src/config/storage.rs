@@ -108,8 +108,8 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// Returns [`ServerError::Setting`] if a setting forbids a missing or an empty directory. See
-    /// also [`DataDir::claim_to_repair`].
+    /// Returns [`ServerError::Setting`] if a setting forbids a missing or an empty directory, and
+    /// [`ServerError::Unset`] if the member list is lost. See also [`DataDir::claim_to_repair`].
     pub(crate) fn claim(
         &mut self,
         fs: &Arc<dyn FileSystem>,
@@ -133,10 +133,55 @@ impl Config {
             );
             return Err(self.invalid("pinfold.requireInitialize", "true", reason));
         }
+        self.check_missing_members(&**fs)?;
         let log_dir = self.storage.log_dir.as_deref();
         let (claim, damage) = DataDir::claim_to_repair(fs.clone(), &self.data_dir, log_dir)?;
         self.storage.log_dir = claim.log_dir().map(Path::to_owned);
         Ok((claim, damage))
+    }
+
+    /// Detects a server without data whose member list has been lost, as after a failed template.
+    /// It would serve an empty tree to the clients of its ensemble, and grant locks that are held.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ServerError::Unset`] if the server is clearly meant to be a member. Weaker signs
+    /// only cause a warning.
+    fn check_missing_members(&self, fs: &dyn FileSystem) -> Result<(), ServerError> {
+        if self.ensemble.members().next().is_some() || !DataDir::is_blank(fs, &self.data_dir) {
+            return Ok(());
+        }
+        let refuse = |place: String, remedy: &str| {
+            let reason = format!(
+                "this server has no data and no members, so it would serve an empty tree; list \
+                 the members of its ensemble, or {remedy} to start a new standalone server"
+            );
+            Err(ServerError::Unset { place, key: "server.N".to_owned(), reason })
+        };
+
+        let dynamic_file = self.origins.value("dynamicConfigFile");
+        if let Some(file) = dynamic_file.filter(|_| !self.standalone_enabled) {
+            return refuse(file.to_owned(), "set standaloneEnabled=true");
+        }
+        let only_joins = |dir: &&Path| has_file(fs, dir, JOIN) && !has_file(fs, dir, INITIALIZE);
+        if let Some(directory) = self.directories().find(only_joins) {
+            return refuse(directory.join(JOIN).display().to_string(), "delete this file");
+        }
+
+        let signs = [
+            (dynamic_file.is_some(), "dynamicConfigFile"),
+            (!self.standalone_enabled, "standaloneEnabled=false"),
+            (self.storage.bootstrap_needs_all_voters, "pinfold.bootstrapNeedsAllVoters=true"),
+            (!self.storage.may_bootstrap(fs, &self.data_dir), "db.autocreate=false"),
+        ];
+        if let Some((_, setting)) = signs.iter().find(|(is_present, _)| *is_present) {
+            tracing::warn!(
+                "{setting} is meant for an ensemble, but there is no server.N line; starting a \
+                 standalone server with an empty tree; if this server belongs to an ensemble, \
+                 stop it, delete its new data, and list the members"
+            );
+        }
+        Ok(())
     }
 
     /// Returns the data directory, and `dataLogDir` if it is set.

@@ -161,3 +161,32 @@ fn server_ids_may_be_zero_or_sparse() {
     ensemble.stop(next);
     ensemble.connect((next + 1) % 3).stat("/after");
 }
+
+#[test]
+fn new_server_that_has_lost_its_member_list_does_not_start() {
+    let [data, conf] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let members = conf.path().join("members");
+    std::fs::write(&members, "").unwrap();
+    let dynamic = format!("dynamicConfigFile={}\nstandaloneEnabled=false", members.display());
+    let start = |settings: &str| {
+        let config = pinfold_server::Config::parse(settings, "zoo.cfg").unwrap();
+        let builder = pinfold_server::Server::builder().config(config);
+        builder.listen("127.0.0.1:0").data_dir(data.path()).start()
+    };
+
+    let error = start(&dynamic).unwrap_err().to_string();
+    assert!(error.contains("members: server.N is not set"), "{error}");
+    let join = data.path().join("join");
+    std::fs::write(&join, "").unwrap();
+    let error = start("").unwrap_err().to_string();
+    assert!(error.contains("join: server.N is not set"), "{error}");
+    std::fs::remove_file(&join).unwrap();
+    assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
+
+    // This setting alone is accepted, and so is everything once the server has data.
+    let server = start("standaloneEnabled=false").unwrap();
+    RawClient::connect(&server.address()).create("/kept", "");
+    server.stop().unwrap();
+    std::fs::write(&join, "").unwrap();
+    RawClient::connect(&start(&dynamic).unwrap().address()).stat("/kept");
+}

@@ -123,7 +123,8 @@ const ENSEMBLE: &[SettingDoc] = settings! {
     /// hierarchical quorums are not supported.
     "group.<name>" | "weight.<id>";
     /// Whether a configuration with a single `server.<id>` line runs a standalone server. With
-    /// `false`, it runs an ensemble of one, which can have observers.
+    /// `false`, it runs an ensemble of one, which can have observers. Without any such line, see
+    /// [A lost member list](../servers/deployment.md#a-lost-member-list).
     "standaloneEnabled" = "true";
     /// Whether clients may change the membership with `reconfig`. With `false`, the membership
     /// follows the servers' `server.<id>` lines.
