@@ -83,6 +83,7 @@ impl Bootstrap {
         if !config.storage.purges_snapshots {
             tracing::warn!("autopurge.purgeInterval=0: old snapshots will never be deleted");
         }
+        config.disable_https_only_metrics();
 
         let security = Security::load(&config)?;
         let id = config.ensemble.own_id(&*environment.fs, &config.data_dir)?;

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::config::Config;
 use crate::config::listen::Listen;
 use crate::config::setting::Setting;
 use crate::error::ServerError;
@@ -62,6 +63,26 @@ impl Metrics {
             _ => return Ok(false),
         }
         Ok(true)
+    }
+}
+
+impl Config {
+    /// Disables the Prometheus endpoint if it is configured for HTTPS only. Serving plain HTTP
+    /// instead would expose metrics that the operator meant to protect.
+    pub(crate) fn disable_https_only_metrics(&mut self) {
+        // -1 is ZooKeeper's default, which means no port.
+        let has_port = |name| self.origins.value(name).is_some_and(|port| port != "-1");
+        if self.metrics.enabled
+            && has_port("metricsProvider.httpsPort")
+            && !has_port("metricsProvider.httpPort")
+        {
+            self.metrics.enabled = false;
+            tracing::error!(
+                "metricsProvider.httpsPort is not supported, so no metrics port is open; to get \
+                 the metrics, set metricsProvider.httpPort, which has no TLS; to protect it, set \
+                 metricsProvider.httpHost=127.0.0.1 and scrape it through a TLS proxy"
+            );
+        }
     }
 }
 

@@ -22,6 +22,7 @@ const UNKNOWN: &str = "unknown setting";
 pub const IGNORED: &[(&str, &[&str])] = &[
     ("Java classes cannot be loaded", &["audit.impl.class", "metricsProvider.className"]),
     ("all sessions are global", &["localSessions"]),
+    ("the Prometheus endpoint has no TLS", &["metricsProvider.httpsPort", "metricsProvider.ssl."]),
     ("metrics collection needs no tuning", &["metricsProvider."]),
     (
         "the server does not run on a JVM",

@@ -89,12 +89,24 @@ impl Storage {
                 // As in ZooKeeper, smaller values are raised to the minimum.
                 self.kept_snapshots = setting.limit()?.max(KEPT_SNAPSHOTS);
             }
-            // In ZooKeeper, this setting is an interval in hours. Pinfold has no such interval. Any
-            // positive value makes Pinfold purge old snapshots after each new snapshot.
-            "autopurge.purgeInterval" => self.purges_snapshots = setting.limit()? > 0,
+            // In ZooKeeper, this setting is an interval. Pinfold has no such interval. Any positive
+            // value makes Pinfold purge old snapshots after each new snapshot.
+            "autopurge.purgeInterval" => self.purges_snapshots = is_positive_interval(setting)?,
             _ => return Ok(false),
         }
         Ok(true)
+    }
+}
+
+/// Parses an integer with one of ZooKeeper's optional time units. Returns `true` if it is above 0.
+fn is_positive_interval(setting: &Setting) -> Result<bool, ServerError> {
+    let value = setting.value.to_ascii_lowercase();
+    let number = value.strip_suffix("ms").or_else(|| value.strip_suffix(['s', 'm', 'h', 'd']));
+    match number.unwrap_or(&value).parse::<i64>() {
+        Ok(number) => Ok(number > 0),
+        Err(_) => {
+            Err(setting.invalid("must be an integer, optionally followed by ms, s, m, h or d"))
+        }
     }
 }
 
@@ -212,5 +224,18 @@ mod tests {
         assert!(!may_bootstrap(&strict) && !may_bootstrap(&Storage::default()));
         std::fs::write(dir.path().join("initialize"), "").unwrap();
         assert!(may_bootstrap(&strict));
+    }
+
+    #[test]
+    fn purge_interval_accepts_time_units() {
+        let purges = |value: &str| {
+            let config = Config::parse(&format!("autopurge.purgeInterval={value}"), "zoo.cfg");
+            config.ok().map(|config| config.storage.purges_snapshots)
+        };
+        for unit in ["", "ms", "MS", "s", "m", "M", "h", "d"] {
+            let all = ["30", "0", "-1", "", "1.5"].map(|number| purges(&format!("{number}{unit}")));
+            assert_eq!(all, [Some(true), Some(false), Some(false), None, None], "{unit}");
+        }
+        assert_eq!(["1w", "1 h", "1hm"].map(purges), [None; 3]);
     }
 }

@@ -104,7 +104,8 @@ const STORAGE: &[SettingDoc] = settings! {
     /// How many snapshots to keep. Values below 3 are raised to 3.
     "autopurge.snapRetainCount" | "snapRetainCount" = "3" in "snapshots";
     /// With any positive value, old snapshots are deleted after each new one. 0 keeps all
-    /// snapshots. Unlike in ZooKeeper, the value is not an interval.
+    /// snapshots. Unlike in ZooKeeper, the value is not an interval, so its optional unit (`ms`,
+    /// `s`, `m`, `h` or `d`) has no effect.
     "autopurge.purgeInterval" = "1";
     /// For tests only. The path of a file that is read before every write and sync, and that may
     /// contain `slow MS`, `hang` or `full` to simulate a disk fault.
@@ -408,7 +409,8 @@ const MONITORING: &[SettingDoc] = settings! {
     "metricsProvider.className" = "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider";
     /// The address on which the Prometheus endpoint listens.
     "metricsProvider.httpHost" = "0.0.0.0";
-    /// The port of the Prometheus endpoint. 0 selects a free port.
+    /// The port of the Prometheus endpoint. 0 selects a free port. If only
+    /// `metricsProvider.httpsPort` is set, no port opens, and the server logs an error.
     "metricsProvider.httpPort" = "7000";
     /// Whether the Prometheus endpoint exports process metrics such as CPU time and memory use.
     "metricsProvider.exportJvmInfo" = "true";

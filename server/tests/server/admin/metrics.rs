@@ -264,3 +264,18 @@ async fn disks_and_renewed_certificates_are_measured() {
     write(dir.path(), "server.pem", &authority.issue("renewed").pem());
     wait_until(&server, |text| value(text, EXPIRY) > Some(2e9)).await;
 }
+
+#[test]
+fn https_port_alone_opens_no_plain_port() {
+    let has_endpoint = |ports: &str| {
+        let class = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+        let text = format!("metricsProvider.className={class}\n{ports}");
+        let mut config = pinfold_server::Config::parse(&text, "zoo.cfg").unwrap();
+        (config.metrics.host, config.metrics.port) = ("127.0.0.1".to_owned(), 0);
+        let builder = pinfold_server::Server::builder().config(config).listen("127.0.0.1:0");
+        builder.temporary_data_dir().start().unwrap().metrics_address().is_some()
+    };
+    assert!(!has_endpoint("metricsProvider.httpsPort=7443"));
+    assert!(has_endpoint("metricsProvider.httpsPort=7443\nmetricsProvider.httpPort=7000"));
+    assert!(has_endpoint("metricsProvider.httpsPort=-1"));
+}
