@@ -85,9 +85,9 @@ impl Bootstrap {
         }
         config.disable_https_only_metrics();
 
-        let security = Security::load(&config)?;
         let id = config.ensemble.own_id(&*environment.fs, &config.data_dir)?;
         config.apply_own_server_line(id)?;
+        let security = Security::load(&config)?;
         if config.is_distributed() {
             // Starting a segment blocks the pipeline for several syncs. With equal sizes, the
             // followers would block right after their leader.

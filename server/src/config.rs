@@ -37,7 +37,7 @@ pub(crate) use ensemble::MYID;
 pub use ensemble::{Ensemble, Member};
 pub use limits::Limits;
 pub use listen::ListenSource;
-use listen::is_consistent;
+use listen::{Listen, is_consistent};
 pub(crate) use memory::MemoryLimits;
 pub use metrics::{Audit, Metrics};
 pub use origins::Origins;
@@ -224,15 +224,17 @@ impl Config {
         self.listen_source = ListenSource::Chosen;
     }
 
-    /// Applies the client address from this server's `server.N` line, as ZooKeeper does.
+    /// Applies the client addresses from this server's `server.N` line, as ZooKeeper does.
     ///
     /// This must be called after all settings have been applied, because the server's ID is read
     /// from the data directory.
     ///
     /// # Errors
     ///
-    /// Returns [`ServerError::Listen`] if the line conflicts with `clientPort`.
+    /// Returns [`ServerError::Listen`] if the line conflicts with `clientPort` or with
+    /// `secureClientPort`.
     pub(crate) fn apply_own_server_line(&mut self, id: NodeId) -> Result<(), ServerError> {
+        self.apply_own_secure_address(id)?;
         let own = self.ensemble.member(id).and_then(|member| member.client.as_ref());
         let Some(client) = own.filter(|_| self.listen_source != ListenSource::Chosen) else {
             return Ok(());
@@ -242,6 +244,30 @@ impl Config {
             return Err(ServerError::Listen { address: self.listen.clone(), reason });
         }
         self.listen.clone_from(client);
+        Ok(())
+    }
+
+    /// Applies the secure client address in the line of server `id`, as if it were in
+    /// `secureClientPort`. An address that the program has chosen takes precedence.
+    fn apply_own_secure_address(&mut self, id: NodeId) -> Result<(), ServerError> {
+        let Some(secure) = self.ensemble.secure_address(id) else { return Ok(()) };
+        if self.listen_source == ListenSource::Unsaid {
+            // The default plaintext port only opens if no client port is configured at all.
+            self.listen.clear();
+        }
+
+        let host = self.origins.value("secureClientPortAddress").map(str::to_owned);
+        let port = self.origins.value("secureClientPort").and_then(|port| port.parse().ok());
+        let configured = Listen { host, port }.address();
+        if self.tls.listen.is_some() && self.tls.listen != configured {
+            return Ok(());
+        }
+        if let Some(address) = configured.filter(|address| !is_consistent(address, secure)) {
+            let reason =
+                format!("secureClientPort conflicts with {secure} in the server.{id} line");
+            return Err(ServerError::Listen { address, reason });
+        }
+        self.tls.listen = Some(secure.to_owned());
         Ok(())
     }
 
@@ -317,5 +343,31 @@ mod tests {
         assert_eq!(config.collection_limit(), 1, "the limit should be at least 1");
         assert_eq!([0, 1].map(|count| config.collection_delay(count).as_millis()), [1, 100]);
         assert!(Config::parse("znode.container.maxPerMinute=0", "zoo.cfg").is_err());
+    }
+
+    #[test]
+    fn own_server_line_sets_the_secure_address() {
+        let apply = |mut config: Config| {
+            config.apply_own_server_line(3).map(|()| (config.listen, config.tls.listen))
+        };
+        let parse = |text: &str| Config::parse(text, "zoo.cfg").unwrap();
+        for (text, plain, secure) in [
+            ("server.3=h:1:2;3;4", "0.0.0.0:3", Some("0.0.0.0:4")),
+            ("server.3=h:1:2;;[::1]:4", "", Some("[::1]:4")),
+            ("server.3=h:1:2;;4\nclientPort=3", "0.0.0.0:3", Some("0.0.0.0:4")),
+            ("server.3=h:1:2;;127.0.0.1:4\nsecureClientPort=4", "", Some("127.0.0.1:4")),
+            ("server.3=h:1:2;3;4\nserver.3=h:1:2;3", "0.0.0.0:3", None),
+            ("server.3=h:1:2;3;0", "0.0.0.0:3", None),
+            ("server.2=h:1:2;;4", "0.0.0.0:2181", None),
+        ] {
+            let expected = (plain.to_owned(), secure.map(str::to_owned));
+            assert_eq!(apply(parse(text)).unwrap(), expected, "{text}");
+        }
+
+        let mut config = parse("server.3=h:1:2;3;4\nsecureClientPort=5");
+        let error = apply(config.clone()).unwrap_err().to_string();
+        assert!(error.contains("secureClientPort conflicts with 0.0.0.0:4"), "{error}");
+        config.tls.listen = Some("127.0.0.1:0".to_owned());
+        assert_eq!(apply(config.clone()).unwrap().1, config.tls.listen);
     }
 }

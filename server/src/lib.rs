@@ -65,7 +65,7 @@
 //! pipeline, admin
 //! listener: client sockets and their tasks
 //! bootstrap: startup and recovery
-//! embedded, simulation, probe
+//! embedded, simulation, probe, internal
 //! ```
 
 mod admin;
@@ -91,6 +91,8 @@ pub use error::ServerError;
 
 #[doc(hidden)]
 pub mod environment;
+#[doc(hidden)]
+pub mod internal;
 #[doc(hidden)] // Only exported for the offline commands of the `pinfold` program.
 pub mod log_store;
 #[cfg(feature = "fuzz")]

@@ -227,7 +227,7 @@ fn split_host(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Normalizes `[HOST:]PORT` to `HOST:PORT`. The host defaults to `0.0.0.0`.
-fn client_address(text: &str) -> Option<String> {
+pub(crate) fn client_address(text: &str) -> Option<String> {
     let (host, port) = match text.rsplit_once(':') {
         Some((host, port)) => (host.trim_start_matches('[').trim_end_matches(']'), port),
         None => ("0.0.0.0", text),

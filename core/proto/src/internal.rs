@@ -2,6 +2,7 @@
 
 #[cfg(feature = "pem")]
 pub use crate::keystore::certificate::CertificateFacts;
+pub use crate::secure_address::{has_secure_address, split_secure_address};
 pub use crate::text::decode_text;
 
 pub use crate::capability::{LIST_CAPABILITIES, TEMPORARY};

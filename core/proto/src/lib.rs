@@ -30,6 +30,7 @@ pub mod multi;
 pub mod op;
 pub mod path;
 pub mod records;
+mod secure_address;
 pub mod stat;
 mod text;
 

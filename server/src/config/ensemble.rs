@@ -7,6 +7,7 @@ use std::time::Duration;
 
 pub use pinfold_proto::Member;
 use pinfold_proto::configuration::{Configuration, MAX_ID};
+use pinfold_proto::internal::split_secure_address;
 use pinfold_replication::{Membership, NodeId};
 use pinfold_storage::FileSystem;
 
@@ -22,6 +23,8 @@ pub(crate) const MYID: &str = "myid";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ensemble {
     members: BTreeMap<NodeId, Member>,
+    /// The `host:port` for TLS clients in each `server.N` line that has one.
+    secure_addresses: BTreeMap<NodeId, String>,
     /// The file and line of each member's `server.N` setting, for use in messages.
     places: BTreeMap<NodeId, String>,
     groups: BTreeMap<String, Vec<NodeId>>,
@@ -48,6 +51,11 @@ impl Ensemble {
     /// Returns the member with the given ID.
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.get(&id)
+    }
+
+    /// Returns the secure client address in the `server.N` setting for `id`, as `host:port`.
+    pub(super) fn secure_address(&self, id: NodeId) -> Option<&str> {
+        self.secure_addresses.get(&id).map(String::as_str)
     }
 
     /// Returns the file and line of the `server.N` setting for `id`.
@@ -145,14 +153,14 @@ impl Ensemble {
     ///
     /// The result can differ from the running configuration. For a rolling restart, operators edit
     /// the files on all servers before they restart any server.
-    pub(crate) fn read_members(path: &Path) -> Option<Configuration> {
+    pub(crate) fn reread(path: &Path) -> Option<Ensemble> {
         let text = text::read(path).ok()?;
         let mut ensemble = Ensemble::default();
         let read = properties::for_each(&text, "", |setting| match setting.key {
             "dynamicConfigFile" => ensemble.read_file(setting),
             _ => ensemble.set(setting).map(drop),
         });
-        read.ok().map(|()| ensemble.configuration())
+        read.ok().map(|()| ensemble)
     }
 
     /// Applies a `server`, `group` or `weight` setting. Returns `false` for any other setting.
@@ -179,9 +187,16 @@ impl Ensemble {
         }
         let Some(id) = setting.key.strip_prefix("server.") else { return Ok(false) };
         let id = number(id)?;
-        let member = Member::parse(id, setting.value).map_err(|reason| setting.invalid(&reason))?;
+        let invalid = |reason: String| setting.invalid(&reason);
+        let (value, secure) = split_secure_address(setting.value).map_err(invalid)?;
+        let member = Member::parse(id, value).map_err(invalid)?;
         // If a key is repeated, the last line wins, as in any Java properties file.
         self.members.insert(id, member);
+        self.secure_addresses.remove(&id);
+        // Port 0 disables the TLS port, as it does in `secureClientPort`.
+        if let Some(address) = secure.filter(|address| !address.ends_with(":0")) {
+            self.secure_addresses.insert(id, address);
+        }
         if let Some(earlier) = self.places.insert(id, setting.place.to_owned()) {
             self.warnings.push(format!(
                 "{}: server.{id} is repeated and replaces {earlier}; remove one of the lines, or \

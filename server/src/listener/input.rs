@@ -4,8 +4,9 @@ use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
+use pinfold_proto::internal::has_secure_address;
 use pinfold_proto::{ErrorCode, Id, OpCode};
-use pinfold_state::{Body, Entry, StateMachine};
+use pinfold_state::{Body, Entry, Reconfiguration, StateMachine};
 use tokio::io::AsyncRead;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
@@ -347,6 +348,10 @@ impl<'a, R> Input<'a, R> {
             RequestBody::Rejected(error) => Ordered::Unlogged(Unlogged::Reject(error)),
             RequestBody::SaslRejected(error) => Ordered::Unlogged(Unlogged::RejectSasl(error)),
             RequestBody::Sync { path } => Ordered::Sync { path },
+            RequestBody::Write(Body::Reconfigure(change), form) if self.refuses(&change) => {
+                let refusal = Body::Void(ErrorCode::BadArguments);
+                Ordered::Entry(self.entry(xid, &auth, refusal).into(), form)
+            }
             // Encode the entry here to take load off the pipeline, which is a single thread.
             RequestBody::Write(mut body, mut form) => {
                 let shared = self.shared;
@@ -392,6 +397,23 @@ impl<'a, R> Input<'a, R> {
         };
         batch.submissions.push((submission, ordered));
         !self.is_closing
+    }
+
+    /// Returns `true`, and logs the reason, if `change` has a secure client address. The state
+    /// machine would take it for a part of the plain address.
+    fn refuses(&self, change: &Reconfiguration) -> bool {
+        let entries = change.members.as_ref().or(change.joining.as_ref());
+        let is_refused = entries.is_some_and(|entries| has_secure_address(entries));
+        let peer = self.connection.peer;
+        let log = &self.shared.statistics.rejection_log;
+        if is_refused && log.allows(&format!("{} secure address", peer.ip())) {
+            tracing::warn!(
+                %peer,
+                "refused a reconfig with a secure client address; leave it out, and set \
+                 secureClientPort in that server's zoo.cfg"
+            );
+        }
+        is_refused
     }
 
     /// Builds the log entry for a write. The pipeline fills in the timestamp and the origin later.

@@ -8,6 +8,8 @@ mod top;
 
 use clap::{Args, Subcommand};
 use pinfold_client::Client;
+use pinfold_proto::ErrorCode;
+use pinfold_proto::internal::has_secure_address;
 use pinfold_proto::records::ReconfigRequest;
 use pinfold_recipes::{ElectionLayout, LeaderElection};
 use serde_json::{Value, json};
@@ -207,8 +209,18 @@ async fn reconfig(arguments: &Reconfig) -> Result<u8, Failure> {
         members: joined(members, "\n"),
         config_version,
     };
+    let is_secure = add.iter().chain(members).any(|entry| has_secure_address(entry));
     let work = async |client: &Client| {
-        let (data, _) = client.reconfig(change).await?;
+        // The request is still sent, because Apache ZooKeeper 3.10 accepts a secure address.
+        let (data, _) = client.reconfig(change).await.map_err(|error| {
+            if !(is_secure && error.is(ErrorCode::BadArguments)) {
+                return Failure::from(error);
+            }
+            Failure::System(format!(
+                "{error}; a Pinfold server accepts no secure client address in a reconfig, so \
+                 leave it out, and set secureClientPort in that server's zoo.cfg"
+            ))
+        })?;
         let config = String::from_utf8_lossy(&data);
         let lines: Vec<String> = config.lines().map(text::line).collect();
         let output = if *json { json!({ "members": lines }).to_string() } else { lines.join("\n") };

@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 
 use pinfold_server::Config;
 use pinfold_server::config::Member;
+use pinfold_server::internal::with_own_server_line;
 use pinfold_storage::{DataDir, OsFileSystem};
 
-use super::liveness::{client_address, server_status};
+use super::liveness::server_status;
 
 /// The longest time for which the search delays the first start of a server.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
@@ -22,10 +23,11 @@ pub(super) fn wait_for_standalone_peer(config: &mut Config) {
     if !is_new || !config.ensemble.has_peers() || config.storage.bootstrap_needs_all_voters {
         return;
     }
+    let own_address = with_own_server_line(config).listen;
     let (found_tx, found) = mpsc::channel();
     let deadline = Instant::now() + SEARCH_TIME;
     for member in config.ensemble.members().flat_map(Member::places) {
-        let Some(port) = client_port(&member, config) else { continue };
+        let Some(port) = client_port(&member, &own_address) else { continue };
         let found_tx = found_tx.clone();
         // A name lookup has no time limit, so each server gets a thread that can be left behind.
         thread::spawn(move || {
@@ -48,8 +50,8 @@ pub(super) fn wait_for_standalone_peer(config: &mut Config) {
 }
 
 /// Returns the client port in the member's `server.N` line, or otherwise this server's own.
-fn client_port(member: &Member, config: &Config) -> Option<u16> {
-    let address = member.client.as_deref().unwrap_or_else(|| client_address(config));
+fn client_port(member: &Member, own_address: &str) -> Option<u16> {
+    let address = member.client.as_deref().unwrap_or(own_address);
     address.rsplit_once(':')?.1.parse().ok()
 }
 

@@ -8,8 +8,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpStream, ToSocketAddr
 use std::time::Duration;
 
 use pinfold_server::Config;
-use pinfold_server::config::ListenSource;
-use pinfold_storage::OsFileSystem;
+use pinfold_server::internal::with_own_server_line;
 
 /// The time limit for connecting, and for each read.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -17,9 +16,10 @@ const MAX_RESPONSE_BYTES: u64 = 16 << 10;
 
 /// Returns an error that describes the problem if the server needs a restart.
 pub(super) fn check(config: &Config) -> Result<(), String> {
+    let config = &with_own_server_line(config);
     // `srvr` is always allowed. A TLS port may require a certificate, so it only has to close a
     // connection that sends nothing.
-    let (address, request) = match (client_address(config), &config.tls.listen) {
+    let (address, request) = match (config.listen.as_str(), &config.tls.listen) {
         ("", Some(secure)) => (secure.as_str(), ""),
         (plain, _) => (plain, "srvr"),
     };
@@ -32,13 +32,6 @@ pub(super) fn check(config: &Config) -> Result<(), String> {
         Some(report) => Err(report),
         None => Ok(()),
     }
-}
-
-/// Returns the plain client address, which the server's own `server.N` line can set.
-pub(super) fn client_address(config: &Config) -> &str {
-    let id = config.ensemble.own_id(&OsFileSystem, &config.data_dir).ok();
-    let line = id.and_then(|id| config.ensemble.member(id)?.client.as_deref());
-    line.filter(|_| config.listen_source != ListenSource::Chosen).unwrap_or(&config.listen)
 }
 
 /// Returns the response of a server to `srvr`.

@@ -15,6 +15,7 @@ mod mistakes;
 mod named_tasks;
 mod options;
 mod screen;
+mod secure_addresses;
 mod submission;
 mod task_limits;
 mod workflows;

@@ -42,13 +42,14 @@ pub const TOPICS: &[Topic] = &[
 
 const CLIENT_PORTS: &[SettingDoc] = settings! {
     /// The plaintext client port. It is disabled if the value is 0 or -1, or if only
-    /// `secureClientPort` is set. A client address in this server's `server.<id>` line must agree
+    /// a TLS port is configured. A client address in this server's `server.<id>` line must agree
     /// with it. Only read from zoo.cfg.
     "clientPort" = "2181";
     /// The address on which the plaintext port listens, instead of all interfaces. Requires
     /// `clientPort`. Only read from zoo.cfg.
     "clientPortAddress";
-    /// The client port that only accepts TLS. 0 or -1 disables it. Only read from zoo.cfg.
+    /// The client port that only accepts TLS. 0 or -1 disables it. A secure client address in this
+    /// server's `server.<id>` line also opens it, and must agree with it. Only read from zoo.cfg.
     "secureClientPort" = "0";
     /// The address on which the TLS port listens, instead of all interfaces. Requires
     /// `secureClientPort`. Only read from zoo.cfg.
@@ -114,6 +115,7 @@ const STORAGE: &[SettingDoc] = settings! {
 
 const ENSEMBLE: &[SettingDoc] = settings! {
     /// A member of the ensemble, as `HOST:PEER_PORT:ELECTION_PORT[:observer][;[HOST:]CLIENT_PORT]`.
+    /// A secure client address can follow a second semicolon, as in `;2181;2281` or `;;HOST:2281`.
     /// Each server reads its own ID from the `myid` file in `dataDir`. See
     /// [Ensembles](../servers/tutorial.md#move-to-real-machines).
     "server.<id>";

@@ -49,7 +49,8 @@ impl Pipeline {
     pub(super) fn reread_members(&mut self) {
         let config = &self.shared.config;
         let file = config.file.as_ref().filter(|_| !config.reconfig_enabled);
-        let edited = file.and_then(|file| Ensemble::read_members(file)).unwrap_or_default();
+        let edited =
+            file.and_then(|file| Ensemble::reread(file)).unwrap_or_default().configuration();
         if edited != self.members.edited {
             self.members.edited = edited;
             self.members.have_changed = true;

@@ -1,15 +1,18 @@
 //! Finds the client address of each server of the ensemble, and sends it four-letter words.
 //!
-//! A `server.N` line need not name a client port, and never names a TLS port. For such a member we
-//! try the addresses in `--hosts`, and the member's host with the ports in `--hosts`. A short
+//! A `server.N` line need not name a client port, and only ZooKeeper 3.10 publishes TLS ports. We
+//! then try the addresses in `--hosts`, and the member's host with the ports in `--hosts`. A short
 //! session shows which member answers at an address, because the first byte of a session ID is the
 //! ID of the server that created it. This needs no four-letter word other than `srvr`, and works
 //! with Apache ZooKeeper too.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
 use pinfold_client::{Client, ErrorCode, Options, Tls, four_letter_word};
+use pinfold_proto::internal::split_secure_address;
 use pinfold_proto::{Configuration, Member};
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -91,6 +94,8 @@ impl ClientPort {
 pub(crate) struct Server {
     /// The configuration of the server, or `None` if it is known only from `--hosts`.
     member: Option<Member>,
+    /// The secure client address in the server's `server.N` line, if there is one.
+    secure_address: Option<String>,
     /// The port that has answered, or `None` if none has.
     port: Option<ClientPort>,
 }
@@ -126,7 +131,12 @@ impl Server {
 
     /// Returns the value of the server's `server.N` line, or else its client address.
     pub(super) fn description(&self) -> String {
-        let line = self.member.as_ref().map(Member::to_string);
+        let line =
+            self.member.as_ref().map(|member| match (&member.client, &self.secure_address) {
+                (_, None) => member.to_string(),
+                (Some(_), Some(secure)) => format!("{member};{secure}"),
+                (None, Some(secure)) => format!("{member};;{secure}"),
+            });
         text::line(&line.or_else(|| self.address()).unwrap_or_default())
     }
 
@@ -143,16 +153,19 @@ impl Server {
         self.member.as_ref().filter(|_| self.port.is_none())
     }
 
-    /// Uses the client port of the `server.N` line, if the line has one and the port answers.
+    /// Uses the first client port of the `server.N` line that answers, if the line has any.
     async fn try_listed_port(&mut self, tls: &Option<Tls>) {
         let Some(member) = self.unlocated() else { return };
-        let Some(address) = &member.client else { return };
-        let mut plain = ClientPort::new(address, None);
-        if ["0.0.0.0", "::"].contains(&&*plain.host) {
-            plain.host = member.places().remove(0).host;
-        }
-        let secure = tls.is_some().then(|| ClientPort { tls: tls.clone(), ..plain.clone() });
-        for port in [plain].into_iter().chain(secure) {
+        let plain = member.client.iter().map(|address| ClientPort::new(address, None));
+        // With port unification, the plain port accepts TLS too.
+        let secure = self.secure_address.iter().chain(&member.client).filter(|_| tls.is_some());
+        let secure = secure.map(|address| ClientPort::new(address, tls.clone()));
+        let ports: Vec<ClientPort> = plain.chain(secure).collect();
+        let host = member.places().remove(0).host;
+        for mut port in ports {
+            if port.host.parse().is_ok_and(|address: IpAddr| address.is_unspecified()) {
+                port.host.clone_from(&host);
+            }
             if port.mode().await.is_some() {
                 self.port = Some(port);
                 return;
@@ -173,11 +186,11 @@ pub(crate) struct ServerList {
 impl ServerList {
     /// Reads the membership and locates the members.
     pub(crate) async fn find(client: &Client) -> Result<ServerList, Failure> {
-        let config = match client.get("/zookeeper/config").await {
-            Ok((data, _)) => Configuration::parse(&String::from_utf8_lossy(&data))
+        let (config, mut secure) = match client.get("/zookeeper/config").await {
+            Ok((data, _)) => parse_members(&String::from_utf8_lossy(&data))
                 .map_err(|error| Failure::System(text::line(&error)))?,
             // ZooKeeper 3.4 does not publish its members.
-            Err(error) if error.is(ErrorCode::NoNode) => Configuration::default(),
+            Err(error) if error.is(ErrorCode::NoNode) => Default::default(),
             Err(error) => return Err(error.into()),
         };
         let Options { hosts, tls, .. } = client.options();
@@ -190,10 +203,15 @@ impl ServerList {
             _ => false,
         };
         let servers = if config.members.is_empty() || is_standalone().await {
-            named.iter().map(|port| Server { member: None, port: Some(port.clone()) }).collect()
+            let server = |port| Server { member: None, secure_address: None, port: Some(port) };
+            named.iter().cloned().map(server).collect()
         } else {
-            let members = config.members.into_values();
-            members.map(|member| Server { member: Some(member), port: None }).collect()
+            let server = |(id, member)| Server {
+                member: Some(member),
+                secure_address: secure.remove(&id),
+                port: None,
+            };
+            config.members.into_iter().map(server).collect()
         };
         let mut list = ServerList { servers, named, tls: tls.clone() };
         list.locate().await;
@@ -258,6 +276,56 @@ impl ServerList {
                 "no answer from {}; add the client address of each running server to --hosts",
                 names.join(", ")
             ));
+        }
+    }
+}
+
+/// Parses `/zookeeper/config` into the members, and their secure client addresses by server ID.
+fn parse_members(text: &str) -> Result<(Configuration, BTreeMap<u64, String>), String> {
+    let mut lines = Vec::new();
+    let mut secure_addresses = BTreeMap::new();
+    for line in text.lines() {
+        let (line, secure) = split_secure_address(line)?;
+        if let Some(address) = secure {
+            secure_addresses.insert(Member::line(line)?.id, address);
+        }
+        lines.push(line);
+    }
+    Ok((Configuration::parse(&lines.join("\n"))?, secure_addresses))
+}
+
+#[cfg(test)]
+mod tests {
+    use pinfold_testkit::certificates::{Authority, write};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn member_is_found_at_the_secure_address_that_zookeeper_publishes() {
+        let directory = tempfile::tempdir().unwrap();
+        let authority = Authority::new("CA");
+        let key_store = write(directory.path(), "server.pem", &authority.issue("server").pem());
+        let running = pinfold_server::Server::builder()
+            .listen_secure("127.0.0.1:0")
+            .property("ssl.keyStore.location", key_store.to_str().unwrap())
+            .and_then(|builder| builder.property("ssl.clientAuth", "none")?.start())
+            .unwrap();
+        let ca_file = Some(write(directory.path(), "ca.pem", &authority.pem));
+        let tls = Some(Tls { ca_file, ..Tls::default() });
+        let (plain, secure) = (running.address(), running.secure_address().unwrap());
+        let wildcard = secure.replace("127.0.0.1", "[0:0:0:0:0:0:0:0]");
+
+        for (addresses, expected) in
+            [(format!("{plain};{secure}"), &*plain), (format!(";{wildcard}"), secure)]
+        {
+            let value = format!("127.0.0.1:1:2:participant;{addresses}");
+            let (mut config, mut secure) =
+                parse_members(&format!("server.1={value}\nversion=0")).unwrap();
+            let (member, secure_address) = (config.members.remove(&1), secure.remove(&1));
+            let mut server = Server { member, secure_address, port: None };
+            server.try_listed_port(&tls).await;
+            assert_eq!(server.address().as_deref(), Some(expected));
+            assert_eq!(server.description(), value);
         }
     }
 }
