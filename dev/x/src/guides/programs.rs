@@ -89,6 +89,7 @@ const TUTORIALS: &[[&str; 3]] = &[
 
 /// The test of the guide to one's own master, which starts its own servers.
 const SHARDS: &str = "shards/test_shards.py";
+const PARTITIONS: &str = "partitions/test_partitions.py";
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     let is_selected =
@@ -102,6 +103,9 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     }
     if args.selects(SHARDS) {
         step::record_result(SHARDS, check_shards(), failures);
+    }
+    if args.selects(PARTITIONS) {
+        step::record_result(PARTITIONS, check_partitions(), failures);
     }
     if args.selects("tsconfig.json") {
         step::record_result("tsconfig.json", check_types(), failures);
@@ -144,6 +148,12 @@ fn check_shards() -> Result<()> {
     let mut test = pytest(SHARDS)?;
     test.env("C_MASTER", capi::compile(&path("shards/master.c"))?);
     test.env("C_WORKER", capi::compile(&path("shards/worker.c"))?);
+    step::output(&mut test).map(drop)
+}
+
+fn check_partitions() -> Result<()> {
+    let mut test = pytest(PARTITIONS)?;
+    test.env("C_CONSUMER", capi::compile(&path("partitions/consumer.c"))?);
     step::output(&mut test).map(drop)
 }
 
