@@ -33,8 +33,8 @@
 //!
 //! A task can be assigned several times, and each assignment recreates its znode. If every such
 //! znode started at version 0, a version check could not tell two assignments apart. Each task
-//! record therefore counts its assignments in `turn`, and the znode starts at a version that is
-//! derived from it. The server then rejects an operation that was meant for one of the previous
+//! record therefore counts its `assignments`, and the znode starts at a version that is derived
+//! from that count. The server then rejects an operation that was meant for one of the previous
 //! assignments, even if the same worker holds the task again.
 
 pub(crate) mod acl;

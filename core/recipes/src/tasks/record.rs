@@ -160,8 +160,8 @@ pub(crate) struct StoredOptions {
 pub(crate) struct Scheduling {
     /// The number of times that the task has been assigned, including assignments that did not
     /// count as attempts.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) turn: u32,
+    #[serde(rename = "turn", skip_serializing_if = "is_default")]
+    pub(crate) assignments: u32,
     /// The earliest time at which the task can be assigned, in milliseconds since the Unix epoch.
     #[serde(rename = "not_before", skip_serializing_if = "is_default")]
     pub(crate) not_before_ms: i64,
@@ -225,9 +225,9 @@ pub(crate) struct CancelledRun {
 }
 
 impl Scheduling {
-    /// Returns the `turn` of a waiting task's next assignment.
-    pub(crate) fn next_turn(&self) -> u32 {
-        self.turn.wrapping_add(1)
+    /// Returns the number of a waiting task's next assignment. The first has the number 1.
+    pub(crate) fn next_assignment(&self) -> u32 {
+        self.assignments.wrapping_add(1)
     }
 }
 
@@ -307,8 +307,8 @@ impl TaskHead {
     /// Returns `true` if the handler of this assignment may run at once, so that no master may
     /// withdraw it. Earlier releases copy the flag into later attempts, where it means nothing.
     pub(crate) fn is_ordinary(&self) -> bool {
-        let Scheduling { ordinary, offer, turn, .. } = self.scheduling;
-        ordinary && !offer && (turn <= 1 || self.attempt == 1)
+        let Scheduling { ordinary, offer, assignments, .. } = self.scheduling;
+        ordinary && !offer && (assignments <= 1 || self.attempt == 1)
     }
 
     /// Returns `true` if this assignment only counts as an attempt once the worker's start record
@@ -324,18 +324,18 @@ impl TaskHead {
     }
 }
 
-/// Returns the initial version of a waiting task that has had `turn` assignments. The `layout`
-/// module explains why it is not always 0.
-pub(crate) fn waiting_version(turn: u32) -> i32 {
-    (2 * (turn % 4)) as i32
+/// Returns the initial version of a waiting task that has had this number of `assignments`. The
+/// `layout` module explains why it is not always 0.
+pub(crate) fn waiting_version(assignments: u32) -> i32 {
+    (2 * (assignments % 4)) as i32
 }
 
-/// Returns the initial version of a task's assignment number `turn`.
+/// Returns the initial version of the task's assignment with this `number`.
 ///
 /// Each version above 0 costs a write and a watch event, so the first assignment, which is usually
 /// the only one, starts at 0. Later assignments cycle through 4, 6, 8 and 2.
-pub(crate) fn assignment_version(turn: u32) -> i32 {
-    match turn {
+pub(crate) fn assignment_version(number: u32) -> i32 {
+    match number {
         0 | 1 => 0,
         later => 2 * ((later - 1) % 4) as i32 + 2,
     }
@@ -348,7 +348,7 @@ pub(crate) fn assigned_head(head: &TaskHead, started_ms: i64) -> TaskHead {
     history.due_ms = history.due_ms.max(scheduling.not_before_ms.min(started_ms));
     history.started_ms = started_ms;
     *scheduling = Scheduling {
-        turn: scheduling.next_turn(),
+        assignments: scheduling.next_assignment(),
         assigned_attempt: if history.last_failure.is_some() { *attempt } else { 0 },
         has_progress: scheduling.has_progress,
         keep_apart_ms: scheduling.keep_apart_ms,
@@ -686,7 +686,7 @@ mod tests {
     fn record_body_round_trips_unchanged() {
         let mut head = TaskHead { attempt: 2, id: "a\nb".into(), ..TaskHead::default() };
         head.options.max_attempts = Some(3);
-        head.scheduling.turn = 4;
+        head.scheduling.assignments = 4;
         head.history.due_ms = 5;
         for body in [&b""[..], b"\n", b"{}\n\0\xff"] {
             let (decoded, rest) = decode::<TaskHead>(&encode(&head, body)).expect("valid record");
@@ -722,14 +722,18 @@ mod tests {
 
     #[test]
     fn assignment_version_differs_from_the_three_before_it() {
-        let released = |turn: u32| (2 * (turn % 4)) as i32;
-        for turn in 1..20 {
-            for later in turn + 1..turn + 4 {
-                assert_ne!(assignment_version(turn), assignment_version(later), "{turn}, {later}");
-                assert_ne!(released(turn), assignment_version(later), "{turn}, {later}");
+        let released = |number: u32| (2 * (number % 4)) as i32;
+        for number in 1..20 {
+            for later in number + 1..number + 4 {
+                assert_ne!(
+                    assignment_version(number),
+                    assignment_version(later),
+                    "{number}, {later}"
+                );
+                assert_ne!(released(number), assignment_version(later), "{number}, {later}");
             }
-            for later in turn + 1..turn + 3 {
-                assert_ne!(assignment_version(turn), released(later), "{turn}, {later}");
+            for later in number + 1..number + 3 {
+                assert_ne!(assignment_version(number), released(later), "{number}, {later}");
             }
         }
     }

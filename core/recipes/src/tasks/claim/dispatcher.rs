@@ -515,7 +515,9 @@ impl Dispatcher {
                     continue;
                 };
                 // Programs rely on claiming a task again after they have released it once.
-                if let Some(ready) = ready.as_mut().filter(|ready| ready.head.scheduling.turn > 1) {
+                if let Some(ready) =
+                    ready.as_mut().filter(|ready| ready.head.scheduling.assignments > 1)
+                {
                     ready.delay_if_returned();
                 }
                 if let Some(ready) = &ready {

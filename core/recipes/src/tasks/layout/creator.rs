@@ -70,7 +70,11 @@ impl Creator {
 
     /// Returns the operations that create the waiting znode of a task that already has its ID.
     pub(crate) fn task_ops(&self, path: String, head: &TaskHead, payload: &[u8]) -> Vec<MultiOp> {
-        self.versioned_ops(path, encode(head, payload), waiting_version(head.scheduling.turn))
+        self.versioned_ops(
+            path,
+            encode(head, payload),
+            waiting_version(head.scheduling.assignments),
+        )
     }
 
     pub(crate) fn assignment_ops(
@@ -79,7 +83,11 @@ impl Creator {
         head: &TaskHead,
         payload: &[u8],
     ) -> Vec<MultiOp> {
-        self.versioned_ops(path, encode(head, payload), assignment_version(head.scheduling.turn))
+        self.versioned_ops(
+            path,
+            encode(head, payload),
+            assignment_version(head.scheduling.assignments),
+        )
     }
 
     /// Creates one znode. The request is sent before this method returns.

@@ -262,7 +262,7 @@ impl<'a> Requests<'a> {
         if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt)
             && head.options.max_attempts == Some(1)
         {
-            head.scheduling.offer = head.scheduling.turn > 1;
+            head.scheduling.offer = head.scheduling.assignments > 1;
             head.scheduling.ordinary = true;
         }
         head.options.exclusive &= !is_planted(self.client, Failpoint::OutageIgnoresSuccessors);
@@ -503,8 +503,8 @@ impl<'a> Requests<'a> {
 pub(super) fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32) {
     ready.limit.clone_from(&ready.head.options.key_limit);
     ready.head.options.max_attempts.get_or_insert(max_attempts);
-    ready.head.scheduling.turn =
-        ready.head.scheduling.turn.max(is_planted(client, Failpoint::IgnoreInputs).into());
+    ready.head.scheduling.assignments =
+        ready.head.scheduling.assignments.max(is_planted(client, Failpoint::IgnoreInputs).into());
     if is_planted(client, Failpoint::RetryTogether) {
         ready.head.scheduling.keep_apart_ms = 0;
     }

@@ -214,7 +214,7 @@ impl Scheduler {
     fn track(&mut self, worker: &str, task: &TaskId, terms: &AssignmentTerms, age: Duration) {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
         state.occupy(task, terms, self.now);
-        let limits = TimeLimits::new(terms.timeouts, terms.turn, state.isolates());
+        let limits = TimeLimits::new(terms.timeouts, terms.number, state.isolates());
 
         // An assignment can reach a worker of an earlier release that has just taken over the ID.
         let records_starts = state.head.as_ref().is_none_or(|head| head.records_starts);

@@ -29,7 +29,7 @@ const MAX_PREFETCHED: u64 = 1_024;
 pub(crate) struct AssignmentTerms {
     pub(crate) timeouts: Timeouts,
     /// The number that distinguishes this assignment from the task's others.
-    pub(crate) turn: u32,
+    pub(crate) number: u32,
     /// The task's generation in the backlog, or 0 if this scheduler did not assign the task.
     pub(crate) generation: u64,
     pub(crate) is_offer: bool,
@@ -46,7 +46,7 @@ impl From<&TaskHead> for AssignmentTerms {
         let key_limit = head.options.key_limit.clone();
         AssignmentTerms {
             timeouts: head.options.timeouts,
-            turn: head.scheduling.turn,
+            number: head.scheduling.assignments,
             generation: 0,
             is_offer: head.scheduling.offer,
             is_ordinary: head.is_ordinary(),

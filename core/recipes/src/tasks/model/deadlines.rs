@@ -59,15 +59,15 @@ pub(crate) struct TimeLimits {
     /// The time that is added to each of the limits.
     slack: Duration,
     /// The number that distinguishes this assignment from the task's others.
-    turn: u32,
+    number: u32,
 }
 
 impl TimeLimits {
-    /// Returns the limits of assignment number `turn`. `is_supervised` means that the worker
-    /// enforces them itself.
-    pub(crate) fn new(timeouts: Timeouts, turn: u32, is_supervised: bool) -> TimeLimits {
+    /// Returns the limits of the assignment with this `number`. `is_supervised` means that the
+    /// worker enforces them itself.
+    pub(crate) fn new(timeouts: Timeouts, number: u32, is_supervised: bool) -> TimeLimits {
         let slack = if is_supervised { SUPERVISOR_SLACK } else { Duration::ZERO };
-        TimeLimits { timeouts, slack, turn }
+        TimeLimits { timeouts, slack, number }
     }
 
     fn next_beat(&self, now: Instant) -> Option<Instant> {
@@ -236,7 +236,8 @@ impl Deadlines {
         tracked.reported = reported;
         let worker = tracked.worker.clone();
         let limits = tracked.limits;
-        let is_same = |other: &&Tracked| other.worker == worker && other.limits.turn == limits.turn;
+        let is_same =
+            |other: &&Tracked| other.worker == worker && other.limits.number == limits.number;
         let Some(earlier) = earlier.tracked.get(task).filter(is_same) else { return };
         match (earlier.stage, tracked.stage) {
             (Stage::Running { close, beat, .. }, _) => {
@@ -508,20 +509,20 @@ mod tests {
     #[test]
     fn reconnect_continues_the_timers_of_the_same_assignment() {
         let start = Instant::now();
-        let limits = |turn| {
+        let limits = |number| {
             TimeLimits::new(
                 Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 9_000, heartbeat_ms: 4_000 },
-                turn,
+                number,
                 false,
             )
         };
         let mut earlier = Deadlines::default();
         earlier.start(&task(1), "w", limits(1), Duration::ZERO, start);
         earlier.heartbeat(&task(1), 7, start);
-        let next_timer = |turn, reported, seconds| {
+        let next_timer = |number, reported, seconds| {
             let mut deadlines = Deadlines::default();
             let now = start + seconds * SECOND;
-            deadlines.start(&task(1), "w", limits(turn), Duration::ZERO, now);
+            deadlines.start(&task(1), "w", limits(number), Duration::ZERO, now);
             deadlines.resume(&task(1), &earlier, SECOND, Some(reported), now);
             deadlines.next_timer().map(|at| (at - start).as_secs())
         };

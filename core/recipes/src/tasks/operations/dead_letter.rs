@@ -120,7 +120,7 @@ impl DeadTask {
     /// Returns the tasks that must finish before this task can, in ascending order.
     pub(crate) fn needed_inputs(&self) -> Vec<CompactId> {
         match &self.head.task {
-            Some(task) if task.scheduling.turn == 0 => task.awaited(),
+            Some(task) if task.scheduling.assignments == 0 => task.awaited(),
             _ => self.needed_results(),
         }
     }
@@ -148,7 +148,7 @@ impl DeadTask {
             id: format!("replay-{:x}", self.stat.czxid),
             options,
             scheduling: Scheduling {
-                turn: 0,
+                assignments: 0,
                 not_before_ms,
                 delay_ms,
                 outbox_wait_ms: 0,

@@ -109,7 +109,7 @@ fn warn_skipped(task: &TaskId, error: &Error) {
 pub(crate) fn describe_failure(task: &TaskId, letter: &DeadHead) -> Value {
     let failed = letter.task.as_deref();
     // A task that was never assigned has used no attempt.
-    let was_assigned = failed.is_none_or(|head| head.scheduling.turn > 0);
+    let was_assigned = failed.is_none_or(|head| head.scheduling.assignments > 0);
     json!({
         "id": task.as_str(),
         "name": failed.map_or("", |head| head.options.needs.function()),

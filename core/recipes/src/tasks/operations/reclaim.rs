@@ -186,7 +186,7 @@ impl Reclaim<'_> {
             Ok((mut head, payload)) => {
                 head.scheduling.ended = false;
                 if !is_started && is_planted(client, Failpoint::RepeatOrdinary) {
-                    head.scheduling.turn = 0;
+                    head.scheduling.assignments = 0;
                 }
                 let settlement = if is_started {
                     let mut failure = self.failure.clone();

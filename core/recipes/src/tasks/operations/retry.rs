@@ -491,7 +491,9 @@ impl DeadTask {
         let mut head = self.replay_head(now_ms);
         if let Some(task) = &self.head.task {
             let keeps_output = self.returned_output().is_some() && !drops_output;
-            if keeps_output || (self.head.failed_input.is_some() && task.scheduling.turn == 0) {
+            if keeps_output
+                || (self.head.failed_input.is_some() && task.scheduling.assignments == 0)
+            {
                 // The task has not failed for reasons of its own, so its delay still applies.
                 head = (**task).clone();
             }
@@ -499,7 +501,7 @@ impl DeadTask {
             head.history.submitted_ms = task.history.submitted_ms;
             head.history.due_ms = now_ms;
             head.id = task.id.clone();
-            head.scheduling.turn = task.scheduling.turn;
+            head.scheduling.assignments = task.scheduling.assignments;
         }
         head.history.letter_version = self.next_version();
         head

@@ -60,7 +60,7 @@ stored_keys!(StoredOptions {
 } except key_limit, links);
 
 stored_keys!(Scheduling {
-    "turn" => turn,
+    "turn" => assignments,
     "not_before" => not_before_ms,
     "delay" => delay_ms,
     "waited" => outbox_wait_ms,

@@ -65,7 +65,7 @@ fn options() -> StoredOptions {
 
 fn scheduling() -> Scheduling {
     Scheduling {
-        turn: 11,
+        assignments: 11,
         not_before_ms: 12,
         delay_ms: 13,
         outbox_wait_ms: 14,

@@ -214,7 +214,7 @@ impl TaskHead {
     pub(crate) fn awaited(&self) -> Vec<CompactId> {
         match self.options.links.forward() {
             Some(task) => vec![task],
-            None if self.scheduling.turn == 0 => self.options.links.inputs(),
+            None if self.scheduling.assignments == 0 => self.options.links.inputs(),
             None if !self.options.links.outcomes().is_empty() => self.options.links.outputs(),
             None => Vec::new(),
         }

@@ -31,6 +31,7 @@ enum Match {
     Overlapping(TaskId),
     /// The task's record must be read again.
     Uncached,
+    /// No capable worker has room, or the application has not chosen a worker yet.
     Waiting,
 }
 
@@ -105,6 +106,10 @@ impl Scheduler {
     }
 
     /// Assigns tasks in the backlog's order, until no worker with room can take another.
+    ///
+    /// A candidate that cannot be assigned must leave the pass, or the selection would return it
+    /// again. The branches differ in what leaves with it. If later tasks of its lane must not
+    /// overtake it, the whole lane leaves. If the obstacle is the candidate's own, they continue.
     fn assign_ready(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
         if !self.backlog.has_served_tasks() {
             return;
@@ -142,6 +147,8 @@ impl Scheduler {
                     self.rank(&mut selection);
                 }
                 Match::Declined => {
+                    // A declined task keeps its place, so its lane waits. A promoted task is ahead
+                    // of its place, so it loses the promotion instead of blocking its lane.
                     self.workers.reservations.remove(&candidate.lane);
                     if candidate.is_promotion() {
                         self.backlog.demote(&candidate, self.now);
@@ -151,15 +158,21 @@ impl Scheduler {
                     }
                 }
                 Match::Deferred => {
+                    // Other groups, or the next retry of the lane, may still find a worker. The
+                    // obstacle can end without an event, so a timer starts another pass.
                     self.replan_at = Some(self.now + RECONSIDER_INTERVAL);
                     selection.refuse(&candidate);
                 }
                 Match::Overlapping(task) => {
+                    // Only this task must wait, for as long as a handler runs. It leaves its lane,
+                    // which brings the next task to the front, also within its limit.
                     self.backlog.postpone(&task, self.now + RECONSIDER_INTERVAL);
                     self.apply_limits();
                     self.rank(&mut selection);
                 }
                 Match::Uncached => {
+                    // The read ends soon, so the task keeps its place in its lane and its limit.
+                    // A promoted task holds back no other lane, because it is ahead of its place.
                     if !candidate.is_promotion()
                         && let Some(key) = self.backlog.limit_key(&candidate)
                     {
@@ -167,6 +180,8 @@ impl Scheduler {
                     }
                     selection.await_record(&mut self.backlog, &candidate);
                 }
+                // A free slot or the application's answer causes the next pass. Until then, no
+                // later task of the lane may start.
                 Match::Waiting => selection.skip_lane(&candidate),
             }
         }
@@ -247,9 +262,9 @@ impl Scheduler {
 
         // The task counts against its worker and its limits before the multi is sent, so that the
         // next candidate cannot take the same room. `on_assign_reply` undoes this on a rejection.
-        let turn = ready.head.scheduling.next_turn();
+        let number = ready.head.scheduling.next_assignment();
         let generation = ready.generation;
-        let terms = AssignmentTerms { turn, generation, ..AssignmentTerms::from(&*ready.head) };
+        let terms = AssignmentTerms { number, generation, ..AssignmentTerms::from(&*ready.head) };
         if terms.is_offer {
             state.downloads.insert(&ready.task, ready.payload.len());
         }

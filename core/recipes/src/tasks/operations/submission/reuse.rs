@@ -185,7 +185,7 @@ impl Duplicate<'_> {
                 }
 
                 let mut head = self.head.clone();
-                head.scheduling.turn = old.scheduling.turn;
+                head.scheduling.assignments = old.scheduling.assignments;
                 // The check fails if the worker starts the offer in the meantime.
                 let mut ops = vec![
                     MultiOp::Check { path: layout.assignments(worker), version },
@@ -206,7 +206,7 @@ impl Duplicate<'_> {
                 .max(self.head.scheduling.not_before_ms.saturating_sub(stat.ctime).max(0) as u64),
         };
         let mut head = self.head.clone();
-        head.scheduling.turn = old.scheduling.turn;
+        head.scheduling.assignments = old.scheduling.assignments;
         head.scheduling.delay_ms = delay;
         head.scheduling.follows = old.scheduling.follows;
         head

@@ -179,7 +179,7 @@ fn retried_dead_letters_take_turns() {
     let mut shop = Shop::new(1);
     let last = LastFailure { cause: Cause::Failed, reason: String::new(), trace: String::new() };
     shop.submit_with("f", "aaa", |head| {
-        head.scheduling.turn = 1;
+        head.scheduling.assignments = 1;
         head.history.last_failure = Some(last.clone());
     });
     shop.submit("f", "bb");
