@@ -20,7 +20,6 @@ mod node_outbox;
 mod program;
 mod python;
 mod rust;
-mod size;
 mod sources;
 pub(crate) mod toolchain;
 mod trial;
@@ -28,12 +27,12 @@ mod wheel;
 
 use crate::build::target::{OperatingSystem, Target};
 use crate::build::workspace;
+use crate::files;
 use crate::step::{self, Steps};
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum;
 use clap::builder::PossibleValuesParser;
 use fs_err as fs;
-use size::Size;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -62,7 +61,7 @@ The tests need pkg-config, and also:
 
 Tests that cannot run are listed as skipped at the end. With CI=true, they fail the command.";
 
-/// Build the distributable packages, test their installation, and report their sizes
+/// Build the distributable packages and test their installation
 #[derive(clap::Args)]
 #[command(after_help = REQUIREMENTS)]
 pub(crate) struct Args {
@@ -85,9 +84,6 @@ pub(crate) struct Args {
     /// Write the packages to this directory [default: target/packages]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Print the sizes as one line of JSON
-    #[arg(long)]
-    json: bool,
 }
 
 fn target_names() -> PossibleValuesParser {
@@ -182,19 +178,6 @@ impl Package {
         };
         lists.into_iter().flatten()
     }
-
-    fn sizes(self, job: &Job) -> Result<Vec<Size>> {
-        Ok(match self {
-            Package::Python => vec![python::size(job)?],
-            Package::Node => vec![node::size(job)?],
-            Package::C if job.is_local => vec![c::size(job)?, c::client_size(job)?],
-            Package::C => vec![c::size(job)?],
-            Package::Program => vec![program::size(job)?],
-            Package::NpmRegistry | Package::Rust | Package::Frameworks => Vec::new(),
-            Package::Kotlin => vec![kotlin::size(job)?],
-            Package::Debian => vec![debian::size(job)?],
-        })
-    }
 }
 
 /// One step of building or testing a package.
@@ -278,27 +261,18 @@ pub(crate) fn run(args: Args) -> Result<()> {
         native_dir: OnceLock::new(),
     };
     let jobs: Vec<Job> = args.targets().into_iter().enumerate().map(job).collect();
-    let json = args.json;
-    let sizes = until_interrupted(move || {
+    until_interrupted(move || {
         run_steps(&args, &jobs, &packages)?;
         if args.build() != Build::Development && !args.no_build {
             manifest::write(&out)?;
         }
-        measure(&jobs, &packages)
-    })?;
-    if json {
-        println!("{}", size::json(&sizes));
-    } else {
-        print!("{}", size::table(&sizes));
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// Runs `work` on another thread while this thread waits for Ctrl-C. Catching the signal lets us
 /// remove the temporary files before the process exits.
-fn until_interrupted<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
+fn until_interrupted(work: impl FnOnce() -> Result<()> + Send + 'static) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let mut work = runtime.spawn_blocking(work);
     let result = runtime.block_on(async {
@@ -353,19 +327,6 @@ fn run_steps(args: &Args, jobs: &[Job], packages: &[Package]) -> Result<()> {
     step::fail_if_any(&failures)
 }
 
-fn measure(jobs: &[Job], packages: &[Package]) -> Result<Vec<Size>> {
-    let mut sizes = Vec::new();
-    for job in jobs {
-        for package in packages {
-            sizes.extend(package.sizes(job)?.into_iter().map(|size| size.labelled(job)));
-        }
-        if job.is_local && job.build == Build::Portable {
-            sizes.extend(size::peers());
-        }
-    }
-    Ok(sizes)
-}
-
 impl Job {
     fn run(&self, step: &Step) -> Result<()> {
         if matches!(step.kind, Kind::Run | Kind::Emulate) {
@@ -401,6 +362,8 @@ impl Job {
 
     /// Returns the most recently built package file whose name ends with `suffix`.
     fn package_file(&self, suffix: &str) -> Result<PathBuf> {
-        size::newest(&self.out, suffix)
+        let modified = |path: &PathBuf| fs::metadata(path).and_then(|file| file.modified()).ok();
+        let newest = files::list(&self.out, suffix)?.into_iter().max_by_key(modified);
+        newest.with_context(|| format!("{} has no {suffix} file", self.out.display()))
     }
 }

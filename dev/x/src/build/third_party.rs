@@ -15,7 +15,7 @@ pub const KAZOO: &str = "kazoo==2.11.0";
 pub const NODE_ZOOKEEPER_CLIENT: &str = "node-zookeeper-client@1.1.3";
 
 /// Returns the `usr` directory of Debian's build of the ZooKeeper C client, and its shared library.
-pub(crate) fn zookeeper_mt() -> Result<(PathBuf, PathBuf)> {
+fn zookeeper_mt() -> Result<(PathBuf, PathBuf)> {
     let packages = ["libzookeeper-mt-dev", "libzookeeper-mt2"];
     let usr = debian::unpack("libzookeeper-mt", &packages)?.join("usr");
     let library = debian::find_file(&usr.join("lib"), "libzookeeper_mt.so.2");
@@ -38,7 +38,7 @@ pub fn zookeeper_mt_program(source: &Path) -> Result<PathBuf> {
 }
 
 /// Returns a directory with the jars of Apache Curator and its dependencies.
-pub fn curator() -> Result<PathBuf> {
+fn curator() -> Result<PathBuf> {
     let mut jars = zookeeper::JARS.to_vec();
     jars.push(("org.apache.curator", "curator-recipes", "5.9.0"));
     maven::jars("curator-5.9.0", &jars)

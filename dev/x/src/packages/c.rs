@@ -1,6 +1,5 @@
 //! Packages the C library as archives that can be unpacked anywhere.
 
-use super::size::Size;
 use super::toolchain::{self, Artifact, Build};
 use super::trial::Trial;
 use super::{Job, Kind, Step, VERSION, archive};
@@ -8,7 +7,6 @@ use crate::build::target::{OperatingSystem, Target};
 use crate::build::{capi, languages, workspace};
 use crate::{examples, step};
 use anyhow::Result;
-use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -111,19 +109,4 @@ fn compile(job: &Job, source: &Path, prefix: &Path, is_static: bool) -> Result<P
     compiler.args(flags).arg("-lpthread");
     step::output(compiler.arg(format!("-Wl,-rpath,{}", libraries.display())))?;
     Ok(program)
-}
-
-pub(super) fn size(job: &Job) -> Result<Size> {
-    library_size(job, FULL)
-}
-
-pub(super) fn client_size(job: &Job) -> Result<Size> {
-    library_size(job, CLIENT)
-}
-
-fn library_size(job: &Job, library: &str) -> Result<Size> {
-    let name = archive_name(job, library);
-    let shared = archive::unpack(job, &name)?.join("lib").join(capi::shared_name(job.target));
-    let file = archive::file(job, &name);
-    Size::new(&format!("Pinfold, C, {library}"), Some(&file), &[fs::canonicalize(shared)?])
 }

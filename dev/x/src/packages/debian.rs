@@ -1,6 +1,5 @@
 //! Builds a Debian package with the program, a systemd service and its configuration.
 
-use super::size::Size;
 use super::toolchain::Build;
 use super::trial;
 use super::{Job, Kind, Step};
@@ -73,14 +72,6 @@ fn newest_version(text: &str, prefix: &str) -> Option<(u32, u32)> {
         Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
     };
     text.split(prefix).skip(1).filter_map(parse).max()
-}
-
-pub(super) fn size(job: &Job) -> Result<Size> {
-    Size::new(
-        "Pinfold, Debian",
-        Some(&job.package_file(".deb")?),
-        &[job.scratch.join("debian/usr")],
-    )
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! Builds the Kotlin jar into a Maven repository. `cargo x test kotlin` tests the jar.
 
-use super::size::Size;
 use super::toolchain::Build;
 use super::{Job, Kind, Step, VERSION, trial};
 use crate::build::{kotlin, workspace};
@@ -29,8 +28,4 @@ fn check_licences(job: &Job) -> Result<()> {
     let dir = job.dir("jar")?;
     step::run(Command::new("jar").current_dir(&dir).arg("-xf").arg(file()?).arg("META-INF"))?;
     trial::check_licences(&dir.join("META-INF"))
-}
-
-pub(super) fn size(_: &Job) -> Result<Size> {
-    Size::new("Pinfold, Kotlin, the jar", Some(&file()?), &[])
 }

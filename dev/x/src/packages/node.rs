@@ -4,7 +4,6 @@
 //! for a name that a stranger could own. `node/publish.mjs` splits the tarballs into a main package
 //! and its optional dependencies while it publishes them.
 
-use super::size::Size;
 use super::toolchain::Artifact;
 use super::trial::{self, Trial};
 use super::{Job, Kind, LICENCES, Step, sources};
@@ -162,11 +161,6 @@ fn start(source: &Path) -> Result<Command> {
 fn test_npx(dir: &Path) -> Result<()> {
     let mut npx = Command::new("npx");
     trial::check_version(npx.current_dir(dir).args(["--no-install", "pinfold", "--version"]))
-}
-
-pub(super) fn size(job: &Job) -> Result<Size> {
-    let modules = job.scratch.join("node/node_modules");
-    Size::new("Pinfold, Node", Some(&tarball(job)), &[modules])
 }
 
 /// Converts the hello example from an ES module to CommonJS and runs it.

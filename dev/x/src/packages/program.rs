@@ -1,6 +1,5 @@
 //! Packages the `pinfold` program as an archive.
 
-use super::size::Size;
 use super::toolchain::Artifact;
 use super::{Job, Kind, Step, VERSION, archive, image, mixed, trial};
 use crate::build::target::Target;
@@ -41,9 +40,4 @@ pub(super) fn unpack(job: &Job, target: Target) -> Result<PathBuf> {
 
 fn test_program(job: &Job) -> Result<()> {
     trial::check_version(Command::new(job.launcher(&unpack(job, job.target)?)?).arg("--version"))
-}
-
-pub(super) fn size(job: &Job) -> Result<Size> {
-    let file = archive::file(job, &name(job.target));
-    Size::new("Pinfold, the program", Some(&file), &[unpack(job, job.target)?])
 }

@@ -1,6 +1,5 @@
 //! Builds the Python wheels and the sdist, and tests them with this machine's Python.
 
-use super::size::Size;
 use super::toolchain::{self, PythonAbi};
 use super::trial::{self, Trial};
 use super::{Job, Kind, Step, VERSION, interpreters, sources, wheel};
@@ -176,14 +175,4 @@ fn command(python: &Path, arguments: &[impl AsRef<OsStr>]) -> Command {
 
 fn pip(python: &Path) -> Command {
     command(python, &["-m", "pip", "install", "--quiet", "--disable-pip-version-check"])
-}
-
-pub(super) fn size(job: &Job) -> Result<Size> {
-    let python = job.scratch.join("wheel/environment/bin/python");
-    let mut installed = Vec::new();
-    if python.exists() {
-        installed.push(python::site_packages(&python)?.join("pinfold"));
-        installed.push(python.with_file_name("pinfold"));
-    }
-    Size::new("Pinfold, Python", Some(&wheel::file(job, PythonAbi::Stable)), &installed)
 }
