@@ -33,8 +33,8 @@ impl Requests {
     /// Appends the next request to the session's output buffer and returns its xid.
     pub(crate) fn append(&mut self, session: &mut Session) -> i32 {
         self.count += 1;
-        match (self.workload, self.count % 2, self.count % 10) {
-            (Workload::Set, _, _) | (Workload::Steady, 0, _) | (Workload::Mixed, _, 0) => {
+        match (self.workload, self.count % 2) {
+            (Workload::Set, _) | (Workload::Steady, 0) => {
                 session.request(OpCode::SetData, &self.set)
             }
             _ => session.request(OpCode::GetData, &self.gets[self.count % self.gets.len()]),

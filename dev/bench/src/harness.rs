@@ -14,7 +14,6 @@ mod failover;
 mod file_limit;
 mod headlines;
 mod library;
-mod old_queue;
 mod origin;
 mod process_tree;
 mod queue_rows;
@@ -54,7 +53,6 @@ use xtask::step::{self, Steps};
 ///   p99, p99.9       the scheduled send time, and the failover row from the kill to the first
 ///                    accepted write. The backlog rows time single tasks from the submit to the
 ///                    result.
-///   longest time     The longest time from a submit to its result, in the old-queue rows.
 ///   resident memory  Memory of the server processes at the end of the run.
 ///
 /// A steady load is 20,000 requests per second that alternate between getData and setData. The
@@ -75,7 +73,7 @@ pub(crate) struct Args {
     /// Number of rounds per row [default: 7 for most rows that compare task queues, otherwise 3]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: Option<u16>,
-    /// Seconds to measure each server in each round. A backlog or a workflow always runs to its end
+    /// Seconds to measure each server in each round. A backlog or a chain always runs to its end
     #[arg(long, default_value_t = 4.0)]
     seconds: f64,
     /// Save all measurements to this JSON file. Rows that the file already contains are kept unless
@@ -132,7 +130,6 @@ impl Harness<'_> {
             Method::Load(workload) => self.measure_load(row, workload),
             Method::Failover => self.measure_failover(row),
             Method::Bursts => self.measure_during_bursts(row),
-            Method::OldQueue { restarts } => self.measure_old_queue(row, restarts),
         }]
     }
 
@@ -269,7 +266,7 @@ mod tests {
         }
         let shared = groups.iter().find(|group| group.len() > 1).unwrap();
         let names: Vec<_> = shared.iter().map(|row| row.name).collect();
-        let expected = "tasks-node tasks-node-work tasks-node-3 tasks-c outbox tasks-options";
+        let expected = "tasks-node tasks-node-work tasks-node-3";
         assert_eq!(names.join(" "), expected);
     }
 }

@@ -30,7 +30,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(300);
 pub async fn run(plan: &Plan) -> Result<Measurement> {
     let workload = async {
         match plan.workload {
-            Workload::Get | Workload::Set | Workload::Mixed => closed_loop::run(plan).await,
+            Workload::Get | Workload::Set => closed_loop::run(plan).await,
             Workload::Steady => open_loop::run(plan).await,
             Workload::Fill => znodes::fill(plan).await,
         }

@@ -12,8 +12,6 @@ pub enum Workload {
     Get,
     /// Write one znode per session with setData
     Set,
-    /// Send one setData after every nine getData requests
-    Mixed,
     /// Alternate getData and setData at a fixed rate, without waiting for replies
     Steady,
     /// Create many znodes with multi requests

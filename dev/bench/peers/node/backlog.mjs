@@ -18,15 +18,12 @@ if (![3, 4].includes(numbers.length) || !numbers.every((it) => Number.isInteger(
 const [, bytes, tasks, singles = 0] = numbers;
 export const address = hosts;
 export const concurrency = numbers[0];
-/** The number of workers in a fleet, or 0 for a single worker with one task. */
-export const fleetWorkers = Number(process.env.FLEET_WORKERS ?? 0);
 
 /**
  * @typedef {object} MeasuredQueue A queue whose handler converts its payload to upper case.
  * @property {(payloads: string[]) => Promise<unknown>} [warmUp] Runs tasks in a worker that has a
  *   process of its own, and suspends it until the drain.
  * @property {(payloads: string[]) => Promise<string[]>} submit Submits tasks and returns their IDs.
- * @property {() => Promise<unknown>} [prepare] Prepares the drain. Its time does not count.
  * @property {(count: number) => Promise<void>} drain Starts the worker, and waits until `count`
  *   results are stored. The worker keeps running.
  * @property {(ids: string[]) => Promise<string[]>} results Reads stored results.
@@ -57,7 +54,6 @@ async function runPhases(queue, tasks, singles) {
   const submit = await time(async () => {
     for (const batch of batches) ids.push(await queue.submit(batch));
   });
-  await queue.prepare?.();
   console.log("drain started");
   const drain = await time(() => queue.drain(tasks));
   console.log("drain ended");

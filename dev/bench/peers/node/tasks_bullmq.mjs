@@ -1,62 +1,35 @@
 // Measures BullMQ with the worker in this process. Completed jobs keep their results, by default.
-// In a fleet, a job ID stands for the key, and a timer in the handler for the time limit.
 
 import { createRequire } from "node:module";
-import { address, concurrency, fleetWorkers, measure } from "./backlog.mjs";
+import { address, concurrency, measure } from "./backlog.mjs";
 
 const require = createRequire(import.meta.url);
 const { Queue, QueueEvents, Worker } = require("bullmq");
 const { Redis } = require("ioredis");
 const [host, port] = address.split(":");
 const connection = { host, port: Number(port), maxRetriesPerRequest: null };
-const FLEET_TASKS = 200;
 
 const upper = async ({ data }) => data.toUpperCase();
-
-/** @type {(job: {data: string}) => Promise<string>} */
-const limited = (job) =>
-  new Promise((resolve, reject) => {
-    const timer = setTimeout(reject, 60_000, new Error("the time limit has passed"));
-    upper(job)
-      .then(resolve, reject)
-      .finally(() => clearTimeout(timer));
-  });
-
-/** @type {(data: string, index: number) => object} */
-const toJob = (data, index) =>
-  fleetWorkers === 0
-    ? { name: "upper", data }
-    : { name: `upper${index % FLEET_TASKS}`, data, opts: { jobId: `k${data.slice(0, 16)}` } };
 
 /** @type {(name: string) => import("./backlog.mjs").MeasuredQueue} */
 function openQueue(name) {
   const queue = new Queue(name, { connection });
-  const workers = [];
+  let worker;
   let events;
   return {
     async submit(payloads) {
-      const jobs = await queue.addBulk(payloads.map(toJob));
+      const jobs = await queue.addBulk(payloads.map((data) => ({ name: "upper", data })));
       return jobs.map((job) => job.id);
-    },
-    async prepare() {
-      if (fleetWorkers > 0) await queue.pause();
-      while (workers.length < fleetWorkers) {
-        workers.push(new Worker(name, limited, { connection, concurrency }));
-        await workers.at(-1).waitUntilReady();
-      }
     },
     drain: (count) =>
       new Promise((resolve, reject) => {
         let remaining = count;
-        if (fleetWorkers > 0) queue.resume().catch(reject);
-        else workers.push(new Worker(name, upper, { connection, concurrency }));
-        for (const worker of workers) {
-          // The worker emits this event locally, after Redis has stored the result.
-          worker.on("completed", () => {
-            if (--remaining === 0) resolve();
-          });
-          worker.on("failed", (_, error) => reject(error)).on("error", reject);
-        }
+        worker = new Worker(name, upper, { connection, concurrency });
+        // The worker emits this event locally, after Redis has stored the result.
+        worker.on("completed", () => {
+          if (--remaining === 0) resolve();
+        });
+        worker.on("failed", (_, error) => reject(error)).on("error", reject);
       }),
     results: (ids) => Promise.all(ids.map(async (id) => (await queue.getJob(id)).returnvalue)),
     async run(payload) {
@@ -68,7 +41,7 @@ function openQueue(name) {
       return (await queue.add("upper", payload)).waitUntilFinished(events);
     },
     async close() {
-      await Promise.all([...workers, events, queue].map((each) => each?.close()));
+      await Promise.all([worker, events, queue].map((each) => each?.close()));
     },
   };
 }

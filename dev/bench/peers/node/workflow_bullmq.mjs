@@ -1,5 +1,4 @@
-// Measures BullMQ's flows of WINDOW jobs with the worker in this process. The variable WORKFLOW
-// selects the shape: `fan-in` or `chain`.
+// Measures chains of WINDOW jobs as BullMQ's flows, with the worker in this process.
 
 import { createRequire } from "node:module";
 import { address, count, goesOn, payload, window } from "./recorder.mjs";
@@ -8,26 +7,18 @@ const { FlowProducer, Worker } = createRequire(import.meta.url)("bullmq");
 const [host, port] = address.split(":");
 const connection = { host, port: Number(port), maxRetriesPerRequest: null };
 const queueName = "workflow-bench";
-const part = () => ({ name: "upper", queueName, data: payload.toString() });
 const inputsOf = async (job) => Object.values(await job.getChildrenValues());
 
 const handlers = {
   upper: async (job) => job.data.toUpperCase(),
   step: async (job) => (await inputsOf(job))[0].toUpperCase(),
-  async combine(job) {
-    const parts = await inputsOf(job);
-    return parts.length === window ? parts.at(-1) : "";
-  },
 };
 
-const shapes = {
-  "fan-in": () => ({ name: "combine", queueName, children: Array.from({ length: window }, part) }),
-  chain() {
-    let flow = part();
-    for (let step = 1; step < window; step++) flow = { name: "step", queueName, children: [flow] };
-    return flow;
-  },
-};
+function chain() {
+  let flow = { name: "upper", queueName, data: payload.toString() };
+  for (let step = 1; step < window; step++) flow = { name: "step", queueName, children: [flow] };
+  return flow;
+}
 
 const options = { connection, concurrency: 100 };
 const worker = new Worker(queueName, (job) => handlers[job.name](job), options);
@@ -40,7 +31,7 @@ while (goesOn()) {
     worker.on("completed", (job, result) => job.id === id && resolve(result));
     worker.on("failed", (_, error) => reject(error));
   });
-  await producer.add({ ...shapes[process.env.WORKFLOW](), opts: { jobId: id } });
+  await producer.add({ ...chain(), opts: { jobId: id } });
   const result = await completed;
   for (let job = 0; job < window; job++) count(result);
 }

@@ -1,13 +1,11 @@
 //! Starts and stops the servers that the benchmarks run against.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
-use pinfold_testkit::relay::Relay;
 use pinfold_testkit::{ServerProcess, free_port};
 use tempfile::TempDir;
 use xtask::build::{workspace, zookeeper};
@@ -56,7 +54,7 @@ impl Programs {
         let own = if quick {
             workspace::build().and_then(|()| workspace::debug_dir())?
         } else {
-            workspace::release_for_benchmarks(&[])?
+            workspace::release_for_benchmarks()?
         };
         Ok(Programs {
             own,
@@ -134,7 +132,7 @@ pub(super) struct Member {
     /// The running process, or `None` if the server is stopped.
     pub(super) process: Option<ServerProcess>,
     command: Command,
-    pub(super) dir: TempDir,
+    dir: TempDir,
 }
 
 impl Member {
@@ -155,8 +153,6 @@ impl Member {
 pub(super) struct Cluster {
     pub(super) kind: Kind,
     pub(super) members: Vec<Member>,
-    /// The relays that delay the traffic between the members, if the row has a round trip time.
-    relays: Vec<Relay>,
 }
 
 impl Harness<'_> {
@@ -165,19 +161,10 @@ impl Harness<'_> {
     pub(super) fn start(&self, kind: Kind, row: &Row, settings: &str) -> Result<Cluster> {
         let allocate = |_| Ports { client: free_port(), peer: free_port(), election: free_port() };
         let ports: Vec<Ports> = (0..row.servers).map(allocate).collect();
-        let mut cluster = Cluster { kind, members: Vec::new(), relays: Vec::new() };
-        // The ports at which the other members reach each member.
-        let mut public = ports.clone();
-        for member in public.iter_mut().filter(|_| !row.round_trip.is_zero()) {
-            let relay = Relay::distant(&format!("127.0.0.1:{}", member.peer), row.round_trip / 2)?;
-            member.peer = relay.address().parse::<SocketAddr>()?.port();
-            cluster.relays.push(relay);
-        }
+        let mut cluster = Cluster { kind, members: Vec::new() };
         for (index, own) in ports.iter().enumerate() {
             let dir = tempfile::tempdir_in(self.dir)?;
-            let mut known = public.clone();
-            known[index] = *own;
-            write_config(dir.path(), index, &known, settings).context("cannot write zoo.cfg")?;
+            write_config(dir.path(), index, &ports, settings).context("cannot write zoo.cfg")?;
             let command = self.programs.command(kind, dir.path(), own)?;
             let address = format!("127.0.0.1:{}", own.client);
             cluster.members.push(Member { address, process: None, command, dir });

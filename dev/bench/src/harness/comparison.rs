@@ -47,8 +47,7 @@ pub(super) struct Ratio {
     pub(super) metric: &'static str,
     pub(super) ours: f64,
     pub(super) theirs: f64,
-    /// Pinfold's value divided by the baseline's value. If the target limits the overhead, this is
-    /// the difference between the two values instead.
+    /// Pinfold's value divided by the baseline's value.
     pub(super) ratio: f64,
     #[serde(rename = "least")]
     pub(super) min: f64,
@@ -151,10 +150,8 @@ impl fmt::Display for Ratio {
 fn compare(series: &[Series], (baseline, metric, bound): Target) -> Option<Ratio> {
     let ours = series.first()?;
     let theirs = series.iter().find(|series| series.system == baseline.name())?;
-    let ratios = ours.rounds.iter().zip(&theirs.rounds).map(|(ours, theirs)| match bound {
-        Bound::MaxOverhead(_) => metric.value(ours) - metric.value(theirs),
-        _ => metric.value(ours) / metric.value(theirs).max(1e-9),
-    });
+    let rounds = ours.rounds.iter().zip(&theirs.rounds);
+    let ratios = rounds.map(|(ours, theirs)| metric.value(ours) / metric.value(theirs).max(1e-9));
     let [min, ratio, max] = min_median_max(ratios);
     Some(Ratio {
         against: baseline.name(),
@@ -165,7 +162,7 @@ fn compare(series: &[Series], (baseline, metric, bound): Target) -> Option<Ratio
         min,
         max,
         target: (bound != Bound::Any).then(|| bound.to_string()),
-        is_met: bound.is_met_by(ratio, ours.median(metric)),
+        is_met: bound.is_met_by(ratio),
     })
 }
 

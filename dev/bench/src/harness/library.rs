@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
-use xtask::build::{cache, capi, node, python, third_party, workspace};
+use xtask::build::{cache, node, python, third_party, workspace};
 use xtask::step;
 
 use super::Harness;
@@ -14,62 +14,33 @@ const DRAMATIQ: &[&str] = &["dramatiq[redis]==2.2.1", "hiredis==3.5.0"];
 /// The npm packages for BullMQ.
 const BULLMQ: &[&str] = &["bullmq@6.9.0", "ioredis@6.2.0"];
 /// The npm packages for the last release of Graphile Worker that runs on Node 20.
-const GRAPHILE_WORKER: &[&str] = &["graphile-worker@0.17.3", PG];
-/// The npm package of PostgreSQL's driver.
-const PG: &str = "pg@8.23.1";
+const GRAPHILE_WORKER: &[&str] = &["graphile-worker@0.17.3", "pg@8.23.1"];
 
 /// A task queue and the way in which its worker runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Library {
     NodeTasks,
     NodeWork,
-    /// `NodeWork`, whose jobs have a key and a time limit.
-    NodeWorkWithOptions,
-    /// This number of workers in Node, which share 200 tasks whose jobs have those options.
-    Fleet(u32),
-    /// The workers and jobs of `Fleet` on BullMQ, with fsync.
-    BullMqFleet(u32),
-    /// `NodeOutbox`, whose jobs have a key.
-    KeyedOutbox,
-    /// The relay of an outbox in PostgreSQL, inside `app.worker()`.
-    NodeOutbox,
-    /// `NodeTasks` with a worker that is already running, beside this many jobs of a paused task.
-    BesidePaused(u32),
-    CTasks,
     PythonTasks,
     BullMq,
     DurableBullMq,
     River,
     GraphileWorker,
     Dramatiq,
-    Workflow(Shape),
-    BullMqFlow(Shape),
-}
-
-/// The way in which the jobs of a workflow depend on each other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
-    FanIn,
-    Chain,
-    Independent,
+    /// A chain of jobs in Node, each of which receives the result of the previous one.
+    NodeChain,
+    /// That chain as a flow of BullMQ, with fsync.
+    BullMqChain,
 }
 
 impl Library {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Library::Workflow(Shape::Independent) => "Pinfold, independent jobs",
-            Library::NodeTasks | Library::Fleet(_) | Library::Workflow(_) => "Pinfold, Node, App",
-            Library::BesidePaused(0) => "Pinfold, no paused jobs",
-            Library::BesidePaused(_) => "Pinfold, Node, paused jobs",
+            Library::NodeTasks | Library::NodeChain => "Pinfold, Node, App",
             Library::NodeWork => "Pinfold, Node, pinfold work",
-            Library::NodeWorkWithOptions => "Pinfold, key and time limit",
-            Library::NodeOutbox | Library::KeyedOutbox => "Pinfold, Node, outbox",
-            Library::CTasks => "Pinfold, C, App",
             Library::PythonTasks => "Pinfold, Python, pinfold work",
             Library::BullMq => "BullMQ, Redis in memory",
-            Library::DurableBullMq | Library::BullMqFleet(_) | Library::BullMqFlow(_) => {
-                "BullMQ, Redis with fsync"
-            }
+            Library::DurableBullMq | Library::BullMqChain => "BullMQ, Redis with fsync",
             Library::River => "River, PostgreSQL with fsync",
             Library::GraphileWorker => "Graphile Worker, PostgreSQL with fsync",
             Library::Dramatiq => "Dramatiq, Redis in memory",
@@ -93,27 +64,9 @@ impl Library {
             command.env("PINFOLD_PROGRAM", programs.own.join("pinfold"));
             command
         };
-        let with = |library: Library, variable: &str, count: u32| {
-            let mut command = library.command(harness)?;
-            command.env(variable, if *quick { count.min(20) } else { count }.to_string());
-            anyhow::Ok(command)
-        };
         Ok(match self {
             Library::NodeTasks => node_script(our_node()?, "tasks_pinfold.mjs"),
             Library::NodeWork => with_program(Library::NodeTasks.command(harness)?),
-            Library::NodeWorkWithOptions => with(Library::NodeWork, "JOB_OPTIONS", 1)?,
-            Library::Fleet(workers) => with(Library::NodeTasks, "FLEET_WORKERS", workers)?,
-            Library::BullMqFleet(workers) => with(Library::BullMq, "FLEET_WORKERS", workers)?,
-            Library::KeyedOutbox => with(Library::NodeOutbox, "JOB_OPTIONS", 1)?,
-            Library::BesidePaused(jobs) => with(Library::NodeTasks, "PAUSED_JOBS", jobs)?,
-            Library::NodeOutbox => {
-                let modules = [our_node()?, third_party::node_modules("bench-pg", &[PG])?];
-                node_script(std::env::join_paths(modules)?.into(), "outbox_pinfold.mjs")
-            }
-            Library::CTasks => {
-                let compile = if *quick { capi::compile } else { capi::compile_optimised };
-                Command::new(compile(&source("tasks_pinfold.c"))?)
-            }
             Library::PythonTasks => {
                 let build =
                     if *quick { python::interpreter } else { python::optimised_interpreter };
@@ -128,12 +81,8 @@ impl Library {
             Library::Dramatiq => {
                 python_script(cache::venv("bench-dramatiq", DRAMATIQ)?, "tasks_dramatiq.py")
             }
-            Library::Workflow(shape) => {
-                with_shape(node_script(our_node()?, "workflow_pinfold.mjs"), shape)
-            }
-            Library::BullMqFlow(shape) => {
-                with_shape(node_script(bullmq()?, "workflow_bullmq.mjs"), shape)
-            }
+            Library::NodeChain => node_script(our_node()?, "workflow_pinfold.mjs"),
+            Library::BullMqChain => node_script(bullmq()?, "workflow_bullmq.mjs"),
         })
     }
 }
@@ -152,16 +101,6 @@ fn build_river() -> Result<PathBuf> {
         step::run(go.current_dir(source("river")).args(["build", "-o"]).arg(dir.join("river")))
     })?;
     Ok(entry.join("river"))
-}
-
-fn with_shape(mut command: Command, shape: Shape) -> Command {
-    let name = match shape {
-        Shape::FanIn => "fan-in",
-        Shape::Chain => "chain",
-        Shape::Independent => "independent",
-    };
-    command.env("WORKFLOW", name);
-    command
 }
 
 fn python_script(interpreter: PathBuf, script: &str) -> Command {

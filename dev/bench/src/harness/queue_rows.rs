@@ -58,7 +58,6 @@ struct WorkflowReport {
 struct Contestant {
     library: Library,
     servers: usize,
-    round_trip: Duration,
     /// The worker's concurrency.
     slots: usize,
     bytes: usize,
@@ -69,10 +68,9 @@ struct Contestant {
 impl Contestant {
     /// Returns `true` if a row compares the time of this contestant's single tasks.
     fn times_singles(&self) -> bool {
-        use Library::{BullMq, CTasks, DurableBullMq, NodeOutbox, NodeTasks};
+        use Library::{BullMq, DurableBullMq, NodeTasks};
         let is_standard = (self.servers, self.slots) == (1, Row::QUEUE.window);
-        is_standard
-            && matches!(self.library, NodeTasks | NodeOutbox | CTasks | BullMq | DurableBullMq)
+        is_standard && matches!(self.library, NodeTasks | BullMq | DurableBullMq)
     }
 }
 
@@ -88,9 +86,9 @@ impl Harness<'_> {
     /// compare task queues has none.
     fn contestants(&self, row: &Row) -> Vec<(&'static str, Contestant)> {
         let Method::Queue(library) = row.method else { return Vec::new() };
-        let Row { servers, round_trip, window: slots, bytes, .. } = *row;
+        let Row { servers, window: slots, bytes, .. } = *row;
         let tasks = if self.quick { QUICK_TASKS } else { row.nodes };
-        let ours = Contestant { library, servers, round_trip, slots, bytes, tasks };
+        let ours = Contestant { library, servers, slots, bytes, tasks };
         let theirs = |baseline| match baseline {
             Baseline::OneServer => Some(Contestant { servers: 1, ..ours }),
             Baseline::TenthOfTasks => Some(Contestant { tasks: tasks / 10, ..ours }),
@@ -154,19 +152,13 @@ impl Harness<'_> {
     }
 
     fn take_turn(&self, contestant: &Contestant, progress: &mut Progress) -> Result<()> {
-        let Contestant { library, servers, round_trip, slots, bytes, tasks } = *contestant;
+        let Contestant { library, servers, slots, bytes, tasks } = *contestant;
         let Progress { program, series } = progress;
-        let store = self.start_store(library, &Row { servers, round_trip, ..Row::QUEUE })?;
+        let store = self.start_store(library, &Row { servers, ..Row::QUEUE })?;
         let mut command = Command::new(program.get_program());
         command.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.args(program.get_args()).arg(store.address()?);
-        let database = matches!(library, Library::NodeOutbox | Library::KeyedOutbox)
-            .then(|| self.start_postgres())
-            .transpose()?;
-        if let Some(database) = &database {
-            command.env("PGHOST", database.address()?);
-        }
-        if matches!(library, Library::Workflow(_) | Library::BullMqFlow(_)) {
+        if matches!(library, Library::NodeChain | Library::BullMqChain) {
             let seconds = WORKFLOW_SECONDS.min(self.seconds);
             command.args([tasks as f64, bytes as f64, seconds, seconds].map(|it| it.to_string()));
             series.rounds.push(run_workflows(&mut command)?);

@@ -29,7 +29,7 @@ impl Harness<'_> {
         };
         match library {
             Library::BullMq | Library::Dramatiq => redis(&[]),
-            Library::DurableBullMq | Library::BullMqFleet(_) | Library::BullMqFlow(_) => {
+            Library::DurableBullMq | Library::BullMqChain => {
                 redis(&["--appendonly", "yes", "--appendfsync", "always"])
             }
             Library::River | Library::GraphileWorker => self.start_postgres(),
@@ -37,7 +37,7 @@ impl Harness<'_> {
         }
     }
 
-    pub(super) fn start_postgres(&self) -> Result<Store> {
+    fn start_postgres(&self) -> Result<Store> {
         let data = tempfile::tempdir_in(self.dir)?;
         Ok(Store::Postgres { server: Postgres::newest()?.start(data.path())?, _data: data })
     }

@@ -20,8 +20,6 @@ pub(super) enum Baseline {
     OneServer,
     /// Pinfold itself, with a tenth of the row's backlog.
     TenthOfTasks,
-    /// Pinfold itself, on a queue without old results.
-    EmptyQueue,
 }
 
 impl Baseline {
@@ -32,7 +30,6 @@ impl Baseline {
             Baseline::Undisturbed => "Pinfold, undisturbed",
             Baseline::OneServer => "Pinfold, one server",
             Baseline::TenthOfTasks => "Pinfold, a tenth of the tasks",
-            Baseline::EmptyQueue => "Pinfold, empty queue",
         }
     }
 }
@@ -45,7 +42,6 @@ pub(super) enum Metric {
     Median,
     P99,
     P999,
-    Longest,
     ServerCpu,
     ClientCpu,
     /// The CPU time of the servers and the clients together.
@@ -61,7 +57,6 @@ impl Metric {
             Metric::Median => "median time",
             Metric::P99 => "p99",
             Metric::P999 => "p99.9",
-            Metric::Longest => "longest time",
             Metric::ServerCpu => "CPU/op",
             Metric::ClientCpu => "client CPU/op",
             Metric::TotalCpu => "total CPU/op",
@@ -77,7 +72,6 @@ impl Metric {
             Metric::Median => of.latency.p50,
             Metric::P99 => of.latency.p99,
             Metric::P999 => of.latency.p999,
-            Metric::Longest => of.latency.max,
             Metric::ServerCpu => of.server_us,
             Metric::ClientCpu => of.load_us,
             Metric::TotalCpu => of.server_us + of.load_us,
@@ -93,7 +87,7 @@ impl Metric {
     pub(super) fn format(self, value: f64) -> String {
         match self {
             Metric::Throughput | Metric::SubmitRate => format!("{}/s", significant(value, 3)),
-            Metric::Median | Metric::P99 | Metric::P999 | Metric::Longest => {
+            Metric::Median | Metric::P99 | Metric::P999 => {
                 format!("{} ms", significant(value / 1e3, 3))
             }
             Metric::ServerCpu | Metric::ClientCpu | Metric::TotalCpu => {
@@ -125,23 +119,18 @@ pub(super) fn significant(value: f64, digits: usize) -> String {
 pub(super) enum Bound {
     /// The minimum ratio of Pinfold's value to the baseline's value.
     AtLeast(f64),
-    /// The minimum ratio, unless Pinfold's value reaches the second number.
-    AtLeastOr(f64, f64),
     /// The maximum ratio of Pinfold's value to the baseline's value.
     AtMost(f64),
-    /// The maximum number of microseconds by which Pinfold may exceed the baseline.
-    MaxOverhead(f64),
     /// No condition. The comparison is only informational.
     Any,
 }
 
 impl Bound {
-    /// Checks `value`, which compares Pinfold's own value `ours` with the baseline's.
-    pub(super) fn is_met_by(self, value: f64, ours: f64) -> bool {
+    /// Checks the `ratio` of Pinfold's value to the baseline's.
+    pub(super) fn is_met_by(self, ratio: f64) -> bool {
         match self {
-            Bound::AtLeastOr(bound, enough) => value >= bound || ours >= enough,
-            Bound::AtLeast(bound) => value >= bound,
-            Bound::AtMost(bound) | Bound::MaxOverhead(bound) => value <= bound,
+            Bound::AtLeast(bound) => ratio >= bound,
+            Bound::AtMost(bound) => ratio <= bound,
             Bound::Any => true,
         }
     }
@@ -151,12 +140,8 @@ impl fmt::Display for Bound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Bound::AtLeast(bound) => write!(f, ">= {bound}"),
-            Bound::AtLeastOr(bound, enough) => {
-                write!(f, ">= {bound}, or {}/s", significant(*enough, 3))
-            }
             Bound::AtMost(bound) if *bound > 0.5 => write!(f, "<= {bound}"),
             Bound::AtMost(bound) => write!(f, "<= 1/{:.0}", 1.0 / bound),
-            Bound::MaxOverhead(bound) => write!(f, "<= {bound} us more"),
             Bound::Any => write!(f, "any"),
         }
     }

@@ -125,18 +125,10 @@ pub fn install_development(prefix: &Path) -> Result<()> {
 ///
 /// Returns the path of the program, which finds the library without any environment variables.
 pub fn compile(source: &Path) -> Result<PathBuf> {
-    compile_against(&build(false)?, false, source, &[])
-}
-
-/// Like [`compile`], but builds both the library and the program with optimisations.
-pub fn compile_optimised(source: &Path) -> Result<PathBuf> {
-    compile_against(&workspace::release_for_benchmarks(&["pinfold-c"])?, true, source, &["-O2"])
-}
-
-fn compile_against(built: &Path, strip: bool, source: &Path, flags: &[&str]) -> Result<PathBuf> {
+    let built = build(false)?;
     let prefix = built.join("capi");
-    install(built, &prefix, strip)?;
-    programs::compile(&prefix, source, &programs::output_dir()?, Linkage::Shared, flags)
+    install(&built, &prefix, false)?;
+    programs::compile(&prefix, source, &programs::output_dir()?, Linkage::Shared, &[])
 }
 
 /// Returns a command that runs the C compiler (`$CC` or `cc`) in C11 mode.

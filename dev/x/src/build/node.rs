@@ -73,7 +73,7 @@ pub fn prepare() -> Result<()> {
 /// Like [`prepare`], but with optimisations. The next development build replaces the module.
 pub fn prepare_optimised() -> Result<()> {
     static PREPARED: OnceLock<Result<()>> = OnceLock::new();
-    step::once(&PREPARED, || build(&mut Steps::new(2), || workspace::release_for_benchmarks(&[])))
+    step::once(&PREPARED, || build(&mut Steps::new(2), workspace::release_for_benchmarks))
 }
 
 /// Returns the `node_modules` directory into which [`prepare`] links the package.

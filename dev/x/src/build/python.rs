@@ -97,7 +97,7 @@ pub fn test_interpreter() -> Result<PathBuf> {
 
 /// Like [`interpreter`], but with optimisations. The next development build replaces the module.
 pub fn optimised_interpreter() -> Result<PathBuf> {
-    install(&workspace::release_for_benchmarks(&[])?, "python", &[])
+    install(&workspace::release_for_benchmarks()?, "python", &[])
 }
 
 fn package() -> PathBuf {

@@ -158,12 +158,11 @@ pub fn release_packages(packages: &[&str]) -> Result<PathBuf> {
     build_release(&mut release(packages))
 }
 
-/// Builds the server, the load generators, the Python and Node modules and the `extra` packages
-/// with the optimisations of the published packages, unless the environment overrides them. Returns
-/// the output directory.
-pub fn release_for_benchmarks(extra: &[&str]) -> Result<PathBuf> {
+/// Builds the server, the load generator and the Python and Node modules with the optimisations of
+/// the published packages, unless the environment overrides them. Returns the output directory.
+pub fn release_for_benchmarks() -> Result<PathBuf> {
     let unset = LINK_TIME_OPTIMISATION.into_iter().filter(|it| std::env::var_os(it.0).is_none());
-    step::run(release(&[&BENCHMARK_PACKAGES[..], extra].concat()).envs(unset.clone()))?;
+    step::run(release(&BENCHMARK_PACKAGES).envs(unset.clone()))?;
     build_release(release(&PYTHON_BENCHMARK_PACKAGES).arg("--lib").envs(unset))
 }
 
