@@ -996,7 +996,8 @@ typedef struct pinfold_client_options_t {
     size_t default_acl_count;
     /**
      * The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The limit
-     * on payloads and results is 48,575 bytes lower. Defaults to 1048575.
+     * on payloads and results is 48,575 bytes lower. A higher value does not raise an App's limit
+     * on arguments in Python, or on results in Python and Node. Defaults to 1048575.
      */
     uint32_t max_request_bytes;
     /**
@@ -3409,9 +3410,10 @@ pinfold_status_t pinfold_submit_options_init(pinfold_submit_options_t *options, 
  *   with length 0 means empty data.
  * - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
  *   the election with clients of that library. Takes a `PINFOLD_ELECTION_LAYOUT_*` value.
- * - `priority`: The priority of this candidate, from 0 to 999, or -1 for no priority. When
- *   leadership becomes vacant, the waiting candidate with the highest priority is elected. Either
- *   all candidates or none must have a priority. Only the `pinfold` layout supports priorities.
+ * - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
+ *   When leadership becomes vacant, the waiting candidate with the highest priority is elected.
+ *   Either all candidates or none must have a priority. Only the `pinfold` layout supports
+ *   priorities.
  * - `listener`: Receives the events of the returned handle. May be NULL.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
@@ -3447,14 +3449,15 @@ pinfold_status_t pinfold_election_campaign_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Resigns leadership so that the next candidate can become the leader.
+ * Resigns leadership so that the next candidate can become the leader. If leadership has been
+ * lost, the first call fails with `PINFOLD_ERR_CLAIM_LOST`.
  *
  * - `recipe`: The handle of the running recipe.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
  *
- * Errors: `PINFOLD_ERR_INVALID_HANDLE`.
+ * Errors: `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_INVALID_HANDLE`.
  */
 pinfold_status_t pinfold_election_resign(pinfold_client_t *client,
                                          uint64_t recipe,
@@ -3482,9 +3485,10 @@ pinfold_status_t pinfold_election_resign_async(pinfold_client_t *client,
  *   with length 0 means empty data.
  * - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
  *   the election with clients of that library. Takes a `PINFOLD_ELECTION_LAYOUT_*` value.
- * - `priority`: The priority of this candidate, from 0 to 999, or -1 for no priority. When
- *   leadership becomes vacant, the waiting candidate with the highest priority is elected. Either
- *   all candidates or none must have a priority. Only the `pinfold` layout supports priorities.
+ * - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
+ *   When leadership becomes vacant, the waiting candidate with the highest priority is elected.
+ *   Either all candidates or none must have a priority. Only the `pinfold` layout supports
+ *   priorities.
  * - `listener`: Receives the events of the returned handle. May be NULL.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.
@@ -4305,7 +4309,7 @@ pinfold_status_t pinfold_double_barrier_enter_async(pinfold_client_t *client,
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
  *
- * Errors: `PINFOLD_ERR_INVALID_HANDLE`.
+ * Errors: `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_INVALID_HANDLE`.
  */
 pinfold_status_t pinfold_double_barrier_leave(pinfold_client_t *client,
                                               uint64_t recipe,
@@ -4527,14 +4531,17 @@ pinfold_status_t pinfold_group_update_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /**
- * Leaves the group. Once the call completes, other clients do not see this client as a member.
+ * Leaves the group. Once the call completes, other clients do not see this client as a member. If
+ * the membership has been lost, the first call fails with `PINFOLD_ERR_CLAIM_LOST`. If another
+ * client deletes the member's znode during the call, the call can delete the znode of the next
+ * member with that ID.
  *
  * - `recipe`: The handle of the running recipe.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
  *
- * Errors: `PINFOLD_ERR_INVALID_HANDLE`.
+ * Errors: `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_INVALID_HANDLE`.
  */
 pinfold_status_t pinfold_group_leave(pinfold_client_t *client,
                                      uint64_t recipe,
@@ -4581,9 +4588,11 @@ pinfold_status_t pinfold_group_members_async(pinfold_client_t *client,
                                              pinfold_destroy_fn destroy);
 
 /**
- * Starts watching a group. The returned handle emits an event for each current member, then
- * `initialized`, then an event whenever a member joins, changes its data or leaves. No change is
- * missed, even if the connection is lost.
+ * Starts watching a group. The returned handle emits `member_joined` for each current member,
+ * then `initialized`, and then `member_joined`, `member_updated` or `member_left` for each
+ * change. No change is missed, even if the connection is lost. When the watch continues in a new
+ * session, the handle emits `session_renewed`. That event and `initialized` have an empty
+ * `member`.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `listener`: Receives the events of the returned handle. Must not be NULL.
@@ -4645,6 +4654,8 @@ pinfold_status_t pinfold_group_ignore_async(pinfold_client_t *client,
  * does not need to exist. The returned handle emits an event for each existing znode, then
  * `initialized`, then an event for each change. After a lost connection or an expired session,
  * the cache reports the differences that it finds. Rapid changes may be merged into one event.
+ * When the cache continues in a new session, the handle also emits `session_renewed`, which has
+ * an empty `path`.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `max_depth`: The number of levels to cache below the znode. 0 caches only the znode, 1 adds
@@ -4681,6 +4692,8 @@ pinfold_status_t pinfold_cache_start_async(pinfold_client_t *client,
  * does not need to exist. The returned handle emits an event for each existing znode, then
  * `initialized`, then an event for each change. After a lost connection or an expired session,
  * the cache reports the differences that it finds. Rapid changes may be merged into one event.
+ * When the cache continues in a new session, the handle also emits `session_renewed`, which has
+ * an empty `path`.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `max_depth`: The number of levels to cache below the znode. 0 caches only the znode, 1 adds
@@ -5687,7 +5700,7 @@ pinfold_status_t pinfold_locking_queue_length_async(pinfold_client_t *client,
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_task`.
  *
- * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_QUEUE_FULL`.
  */
 pinfold_status_t pinfold_task_queue_submit(pinfold_client_t *client,
                                            const char *root,
@@ -5724,7 +5737,7 @@ pinfold_status_t pinfold_task_queue_submit_async(pinfold_client_t *client,
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_path_count` and
  *   `pinfold_reply_path_at`.
  *
- * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_QUEUE_FULL`.
  */
 pinfold_status_t pinfold_task_queue_submit_many(pinfold_client_t *client,
                                                 const char *root,
@@ -5764,7 +5777,7 @@ pinfold_status_t pinfold_task_queue_submit_many_async(pinfold_client_t *client,
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_path_count` and
  *   `pinfold_reply_path_at`.
  *
- * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_QUEUE_FULL`.
  */
 pinfold_status_t pinfold_task_queue_submit_many_keyed(pinfold_client_t *client,
                                                       const char *root,

@@ -1486,7 +1486,8 @@ struct ClientOptions {
     /// permissions to everyone.
     std::vector<Acl> default_acl{};
     /// The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The limit
-    /// on payloads and results is 48,575 bytes lower.
+    /// on payloads and results is 48,575 bytes lower. A higher value does not raise an App's limit
+    /// on arguments in Python, or on results in Python and Node.
     std::uint32_t max_request_bytes = 1048575;
     /// The maximum number of events that wait in one iterator, or for the client's callbacks. An
     /// event counts once more for every 1,024 bytes of its path and data. At the limit, a
@@ -2000,8 +2001,9 @@ public:
                                                                pinfold_hold_write_async,
                                                                this->target_, ops.native_handle());
     }
-    /// Resigns leadership so that the next candidate can become the leader.
-    /// Errors: PINFOLD_ERR_INVALID_HANDLE.
+    /// Resigns leadership so that the next candidate can become the leader. If leadership has been
+    /// lost, the first call fails with `PINFOLD_ERR_CLAIM_LOST`.
+    /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> resign() const {
         return this->template invoke<void>(pinfold_election_resign, pinfold_election_resign_async,
                                            this->target_);
@@ -2098,7 +2100,7 @@ public:
 
     /// Leaves the round and waits until all of its other clients have left. A client whose session
     /// ends counts as having left.
-    /// Errors: PINFOLD_ERR_INVALID_HANDLE.
+    /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> leave() const {
         return this->template invoke<void>(pinfold_double_barrier_leave,
                                            pinfold_double_barrier_leave_async, this->target_);
@@ -2133,7 +2135,10 @@ public:
                                            this->target_, data.data(), data.size());
     }
     /// Leaves the group. Once the call completes, other clients do not see this client as a member.
-    /// Errors: PINFOLD_ERR_INVALID_HANDLE.
+    /// If the membership has been lost, the first call fails with `PINFOLD_ERR_CLAIM_LOST`. If
+    /// another client deletes the member's znode during the call, the call can delete the znode of
+    /// the next member with that ID.
+    /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> leave() const {
         return this->template invoke<void>(pinfold_group_leave, pinfold_group_leave_async,
                                            this->target_);
@@ -2796,10 +2801,10 @@ public:
     /// - `data`: Data that other clients can read while this client is waiting or is the holder.
     /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to
     ///   share the election with clients of that library.
-    /// - `priority`: The priority of this candidate, from 0 to 999, or -1 for no priority. When
-    ///   leadership becomes vacant, the waiting candidate with the highest priority is elected.
-    ///   Either all candidates or none must have a priority. Only the `pinfold` layout supports
-    ///   priorities.
+    /// - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
+    ///   When leadership becomes vacant, the waiting candidate with the highest priority is
+    ///   elected. Either all candidates or none must have a priority. Only the `pinfold` layout
+    ///   supports priorities.
     /// - `listener`: Receives the events of the returned handle.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_CLOSED, PINFOLD_ERR_CANCELLED.
     Answer<BasicLeadership<Waiting>> campaign(const Bytes& data = {},
@@ -2818,10 +2823,10 @@ public:
     /// - `data`: Data that other clients can read while this client is waiting or is the holder.
     /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to
     ///   share the election with clients of that library.
-    /// - `priority`: The priority of this candidate, from 0 to 999, or -1 for no priority. When
-    ///   leadership becomes vacant, the waiting candidate with the highest priority is elected.
-    ///   Either all candidates or none must have a priority. Only the `pinfold` layout supports
-    ///   priorities.
+    /// - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
+    ///   When leadership becomes vacant, the waiting candidate with the highest priority is
+    ///   elected. Either all candidates or none must have a priority. Only the `pinfold` layout
+    ///   supports priorities.
     /// - `listener`: Receives the events of the returned handle.
     Answer<BasicTerms<Waiting>> terms(const Bytes& data = {},
                                       ElectionLayout layout = ElectionLayout::pinfold,
@@ -3190,9 +3195,11 @@ public:
                                                           pinfold_group_members_async,
                                                           this->target_.c_str());
     }
-    /// Starts watching a group. The returned handle emits an event for each current member, then
-    /// `initialized`, then an event whenever a member joins, changes its data or leaves. No change
-    /// is missed, even if the connection is lost.
+    /// Starts watching a group. The returned handle emits `member_joined` for each current member,
+    /// then `initialized`, and then `member_joined`, `member_updated` or `member_left` for each
+    /// change. No change is missed, even if the connection is lost. When the watch continues in a
+    /// new session, the handle emits `session_renewed`. That event and `initialized` have an empty
+    /// `member`.
     /// - `listener`: Receives the events of the returned handle.
     Answer<BasicMembers<Waiting>> watch(Listener listener) const {
         return this->template invoke<BasicMembers<Waiting>>(pinfold_group_watch,
@@ -3390,7 +3397,7 @@ public:
     /// cannot tell whether it created the task, the outcome of its error is maybe applied.
     /// - `payload`: The payload of the task, up to 1,000,000 bytes.
     /// - `options`: The task options.
-    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
+    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_QUEUE_FULL.
     Answer<std::string> submit(const Bytes& payload, const SubmitOptions& options = {}) const {
         return this->template invoke<std::string>(pinfold_task_queue_submit,
                                                   pinfold_task_queue_submit_async,
@@ -3402,7 +3409,7 @@ public:
     /// payloads. The `key` option is rejected if there is more than one payload.
     /// - `payloads`: The payloads of the tasks, each up to 1,000,000 bytes.
     /// - `options`: The task options.
-    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
+    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_QUEUE_FULL.
     Answer<std::vector<std::string>> submit_many(const Payloads& payloads,
                                                  const SubmitOptions& options = {}) const {
         return this->template invoke<std::vector<std::string>>(pinfold_task_queue_submit_many,
@@ -3417,7 +3424,7 @@ public:
     /// - `payloads`: The payloads of the tasks, each up to 1,000,000 bytes.
     /// - `keys`: One idempotency key for each payload. Different payloads must have different keys.
     /// - `options`: The task options.
-    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
+    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_QUEUE_FULL.
     Answer<std::vector<std::string>> submit_many_keyed(const Payloads& payloads, const Texts& keys,
                                                        const SubmitOptions& options = {}) const {
         return this->template invoke<std::vector<std::string>>(pinfold_task_queue_submit_many_keyed,
@@ -3938,7 +3945,8 @@ public:
     /// znode does not need to exist. The returned handle emits an event for each existing znode,
     /// then `initialized`, then an event for each change. After a lost connection or an expired
     /// session, the cache reports the differences that it finds. Rapid changes may be merged into
-    /// one event.
+    /// one event. When the cache continues in a new session, the handle also emits
+    /// `session_renewed`, which has an empty `path`.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
     /// - `max_depth`: The number of levels to cache below the znode. 0 caches only the znode, 1
     ///   adds its children, and -1 caches the whole subtree.

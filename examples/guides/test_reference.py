@@ -2,6 +2,8 @@
 
 import re
 import subprocess
+from collections import ChainMap
+from inspect import Parameter, signature
 from operator import attrgetter
 from pathlib import Path
 
@@ -38,3 +40,18 @@ def test_node_names_exist() -> None:
 
 def test_c_names_exist() -> None:
     assert set(names("C")) <= set((ROOT / "include/pinfold.symbols").read_text().split())
+
+
+def test_python_defaults_are_those_of_the_signatures() -> None:
+    pages = [(ROOT / "docs/reference" / page).read_text() for page in ("client.md", "recipes.md")]
+    entries = re.findall(r"(?ms)^Python: `(.+?)`(.*?)(?=^#)", "".join(pages))
+    assert entries
+    for name, text in entries:
+        # A recipe's fixed settings are parameters of its class.
+        owners = attrgetter(name.split(".")[0], name)(pinfold)
+        parameters = ChainMap(*(dict(signature(owner).parameters) for owner in reversed(owners)))
+        for argument, stated in re.findall(r"(?m)^- `(\w+)` \((.+?)\): ", text):
+            if argument in parameters and re.fullmatch(r"-?\d+|true|false|required", stated):
+                default = parameters[argument].default
+                actual = "required" if default is Parameter.empty else str(default).lower()
+                assert actual == stated, f"{argument} of {name}"

@@ -814,7 +814,8 @@ export interface ClientOptions {
   defaultAcl?: readonly Acl[] | null | undefined;
   /**
    * The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The limit on
-   * payloads and results is 48,575 bytes lower. Default: 1048575.
+   * payloads and results is 48,575 bytes lower. A higher value does not raise an App's limit on
+   * arguments in Python, or on results in Python and Node. Default: 1048575.
    */
   maxRequestBytes?: number | undefined;
   /**

@@ -2,6 +2,7 @@
 //!
 //! The prose is in the templates `calls/*.md.in`. The rest comes from the API table.
 
+mod defaults;
 mod names;
 
 use crate::Outputs;
@@ -47,7 +48,7 @@ fn section(call: &Operation, function: &str) -> String {
     let Operation { name, doc, errors, .. } = call;
     let mut text = format!("\n### {name}\n\n{}\n\n{doc}\n", names::in_each_language(function));
 
-    let arguments = argument_list(call);
+    let arguments = argument_list(call, function);
     if !arguments.is_empty() {
         text += &format!("\n{arguments}");
     }
@@ -83,7 +84,7 @@ fn find_record(name: &str) -> Option<&'static RecordType> {
 
 /// Lists the arguments of `call`, except for the leading path or handle, which the page explains
 /// once.
-fn argument_list(call: &Operation) -> String {
+fn argument_list(call: &Operation, function: &str) -> String {
     let (own, submit_options) = crate::c::recipes::split(call.args);
     let own = match own {
         [first, rest @ ..] if matches!(first.name, "path" | "root" | "recipe") => rest,
@@ -92,7 +93,8 @@ fn argument_list(call: &Operation) -> String {
 
     let mut list = String::new();
     for arg in own {
-        list += &format!("- `{}` ({}): {}\n", arg.name, default(arg), effect(arg));
+        let default = defaults::in_each_language(function, arg.name, default(arg));
+        list += &format!("- `{}` ({default}): {}\n", arg.name, effect(arg));
     }
     if submit_options.is_some() {
         list += "- The [submit options](task-queue.md#submit-options).\n";

@@ -121,7 +121,8 @@ pub(super) static OPTIONS: &[Arg] = &[
         Kind::U32,
         Default::Number(1_048_575),
         "The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The \
-         limit on payloads and results is 48,575 bytes lower.",
+         limit on payloads and results is 48,575 bytes lower. A higher value does not raise an \
+         App's limit on arguments in Python, or on results in Python and Node.",
     ),
     opt(
         "unread_event_limit",

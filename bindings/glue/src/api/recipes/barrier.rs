@@ -56,7 +56,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
               session ends counts as having left.",
         args: &[RECIPE],
         result: "done",
-        errors: &["INVALID_HANDLE"],
+        errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     },
 ];
 

@@ -14,9 +14,9 @@ pub(super) const PRIORITY: Arg = opt(
     "priority",
     Kind::I32,
     Default::Number(-1),
-    "The priority of this candidate, from 0 to 999, or -1 for no priority. When leadership becomes \
-     vacant, the waiting candidate with the highest priority is elected. Either all candidates or \
-     none must have a priority. Only the `pinfold` layout supports priorities.",
+    "The priority of this candidate, from 0 to 999. The default means no priority. When \
+     leadership becomes vacant, the waiting candidate with the highest priority is elected. Either \
+     all candidates or none must have a priority. Only the `pinfold` layout supports priorities.",
 );
 
 pub(super) static OPERATIONS: &[Operation] = &[
@@ -31,10 +31,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "election_resign",
-        doc: "Resigns leadership so that the next candidate can become the leader.",
+        doc: "Resigns leadership so that the next candidate can become the leader. If leadership \
+              has been lost, the first call fails with `CLAIM_LOST`.",
         args: &[RECIPE],
         result: "done",
-        errors: &["INVALID_HANDLE"],
+        errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     },
     Operation {
         name: "election_terms",

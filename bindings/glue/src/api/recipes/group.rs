@@ -37,10 +37,12 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "group_leave",
         doc: "Leaves the group. Once the call completes, other clients do not see this client as a \
-              member.",
+              member. If the membership has been lost, the first call fails with `CLAIM_LOST`. If \
+              another client deletes the member's znode during the call, the call can delete the \
+              znode of the next member with that ID.",
         args: &[RECIPE],
         result: "done",
-        errors: &["INVALID_HANDLE"],
+        errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     },
     Operation {
         name: "group_members",
@@ -51,9 +53,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "group_watch",
-        doc: "Starts watching a group. The returned handle emits an event for each current member, \
-              then `initialized`, then an event whenever a member joins, changes its data or \
-              leaves. No change is missed, even if the connection is lost.",
+        doc: "Starts watching a group. The returned handle emits `member_joined` for each current \
+              member, then `initialized`, and then `member_joined`, `member_updated` or \
+              `member_left` for each change. No change is missed, even if the connection is lost. \
+              When the watch continues in a new session, the handle emits `session_renewed`. That \
+              event and `initialized` have an empty `member`.",
         args: &[PATH],
         result: "recipe",
         errors: &[],
@@ -74,7 +78,8 @@ pub(super) static CACHE_OPERATIONS: &[Operation] = &[
               The znode does not need to exist. The returned handle emits an event for each \
               existing znode, then `initialized`, then an event for each change. After a lost \
               connection or an expired session, the cache reports the differences that it finds. \
-              Rapid changes may be merged into one event.",
+              Rapid changes may be merged into one event. When the cache continues in a new \
+              session, the handle also emits `session_renewed`, which has an empty `path`.",
         args: &[
             PATH,
             opt(

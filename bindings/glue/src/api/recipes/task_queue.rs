@@ -224,7 +224,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
             arg("payload", Kind::Bytes, "The payload of the task, up to 1,000,000 bytes."),
         ]),
         result: "task",
-        errors: &["INVALID_ARGUMENT"],
+        errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     },
     Operation {
         name: "task_queue_submit_many",
@@ -232,7 +232,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
               the payloads. The `key` option is rejected if there is more than one payload.",
         args: &with_options::<2, { 2 + SUBMIT_OPTIONS.len() }>([ROOT, PAYLOADS]),
         result: "paths",
-        errors: &["INVALID_ARGUMENT"],
+        errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     },
     Operation {
         name: "task_queue_submit_many_keyed",
@@ -250,7 +250,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
             ),
         ]),
         result: "paths",
-        errors: &["INVALID_ARGUMENT"],
+        errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     },
     Operation {
         name: "task_queue_result",

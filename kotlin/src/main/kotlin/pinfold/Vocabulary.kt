@@ -590,7 +590,8 @@ public class ClientOptions internal constructor() {
 
     /**
      * The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The limit
-     * on payloads and results is 48,575 bytes lower.
+     * on payloads and results is 48,575 bytes lower. A higher value does not raise an App's limit
+     * on arguments in Python, or on results in Python and Node.
      */
     public var maxRequestBytes: Int = 1048575
 
