@@ -64,6 +64,7 @@ const SCENARIOS: &[Scenario] = &[
         programs: &["front/elect.c"],
         reactions: &["candidates: 1"],
     },
+    Scenario { background: None, programs: &["front/test_lead.py"], reactions: &[] },
     Scenario {
         background: None,
         programs: &["znodes.py", "znodes.mjs", "znodes.c"],

@@ -12,7 +12,9 @@ use std::process::Command;
 const PYTHON_STEPS: &str = "\
 Start a worker with a temporary server and its console, and run a job in a second terminal:
     pinfold work shop:app --dev
-    python shop.py";
+    python shop.py
+Take part in an election:
+    python lead.py";
 
 const SERVER_STEPS: &str = "\
 Start a server:
