@@ -2,7 +2,7 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // The number is the ABI version. See include/ABI.md for when to increment it.
+    // The number is the ABI version. include/ABI.md promises that it stays.
     let argument = match std::env::var("CARGO_CFG_TARGET_OS").as_deref() {
         Ok("macos") => "-install_name,@rpath/libpinfold.0.dylib",
         // The I/O thread outlives a plugin that has used the library. macOS never unloads a library

@@ -47,7 +47,7 @@ services:
     deploy: { replicas: 2 }
     init: true
     restart: unless-stopped
-    # This must exceed --grace, which is 8 seconds by default.
+    # Allow 12 seconds more than --grace, which is 8 seconds by default, to return the jobs.
     stop_grace_period: 20s
 
   prometheus:

@@ -14,7 +14,7 @@ spec:
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "9400" }
     spec:
       automountServiceAccountToken: false
-      # This must exceed --grace, so that jobs that are still running return to the queue.
+      # Allow at least 12 seconds more than --grace, so that running jobs return to the queue.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true

@@ -95,7 +95,8 @@ pub struct pinfold_client_options_t {
     /// The number of elements in `default_acl`.
     pub default_acl_count: usize,
     /// The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The limit
-    /// on payloads and results is 48,575 bytes lower. Defaults to 1048575.
+    /// on payloads and results is 48,575 bytes lower. A higher value does not raise an App's limit
+    /// on arguments in Python, or on results in Python and Node. Defaults to 1048575.
     pub max_request_bytes: u32,
     /// The maximum number of events that wait in one iterator, or for the client's callbacks. An
     /// event counts once more for every 1,024 bytes of its path and data. At the limit, a

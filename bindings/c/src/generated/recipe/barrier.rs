@@ -225,7 +225,7 @@ pub extern "C" fn pinfold_double_barrier_enter_async(
 /// - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
 ///   returns.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_HANDLE`.
+/// Errors: `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_INVALID_HANDLE`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_double_barrier_leave(
     client: *mut pinfold_client_t,

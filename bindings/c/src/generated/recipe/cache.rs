@@ -17,6 +17,8 @@ use std::mem::MaybeUninit;
 /// does not need to exist. The returned handle emits an event for each existing znode, then
 /// `initialized`, then an event for each change. After a lost connection or an expired session,
 /// the cache reports the differences that it finds. Rapid changes may be merged into one event.
+/// When the cache continues in a new session, the handle also emits `session_renewed`, which has
+/// an empty `path`.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `max_depth`: The number of levels to cache below the znode. 0 caches only the znode, 1 adds
@@ -72,6 +74,8 @@ pub extern "C" fn pinfold_cache_start_async(
 /// does not need to exist. The returned handle emits an event for each existing znode, then
 /// `initialized`, then an event for each change. After a lost connection or an expired session,
 /// the cache reports the differences that it finds. Rapid changes may be merged into one event.
+/// When the cache continues in a new session, the handle also emits `session_renewed`, which has
+/// an empty `path`.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `max_depth`: The number of levels to cache below the znode. 0 caches only the znode, 1 adds

@@ -21,9 +21,10 @@ use std::mem::MaybeUninit;
 ///   with length 0 means empty data.
 /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
 ///   the election with clients of that library. Takes a `PINFOLD_ELECTION_LAYOUT_*` value.
-/// - `priority`: The priority of this candidate, from 0 to 999, or -1 for no priority. When
-///   leadership becomes vacant, the waiting candidate with the highest priority is elected. Either
-///   all candidates or none must have a priority. Only the `pinfold` layout supports priorities.
+/// - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
+///   When leadership becomes vacant, the waiting candidate with the highest priority is elected.
+///   Either all candidates or none must have a priority. Only the `pinfold` layout supports
+///   priorities.
 /// - `listener`: Receives the events of the returned handle. May be NULL.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
@@ -88,14 +89,15 @@ pub extern "C" fn pinfold_election_campaign_async(
     })
 }
 
-/// Resigns leadership so that the next candidate can become the leader.
+/// Resigns leadership so that the next candidate can become the leader. If leadership has been
+/// lost, the first call fails with `PINFOLD_ERR_CLAIM_LOST`.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
 ///   returns.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_HANDLE`.
+/// Errors: `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_INVALID_HANDLE`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_election_resign(
     client: *mut pinfold_client_t,
@@ -134,9 +136,10 @@ pub extern "C" fn pinfold_election_resign_async(
 ///   with length 0 means empty data.
 /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
 ///   the election with clients of that library. Takes a `PINFOLD_ELECTION_LAYOUT_*` value.
-/// - `priority`: The priority of this candidate, from 0 to 999, or -1 for no priority. When
-///   leadership becomes vacant, the waiting candidate with the highest priority is elected. Either
-///   all candidates or none must have a priority. Only the `pinfold` layout supports priorities.
+/// - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
+///   When leadership becomes vacant, the waiting candidate with the highest priority is elected.
+///   Either all candidates or none must have a priority. Only the `pinfold` layout supports
+///   priorities.
 /// - `listener`: Receives the events of the returned handle. May be NULL.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.

@@ -143,14 +143,17 @@ pub extern "C" fn pinfold_group_update_async(
     })
 }
 
-/// Leaves the group. Once the call completes, other clients do not see this client as a member.
+/// Leaves the group. Once the call completes, other clients do not see this client as a member. If
+/// the membership has been lost, the first call fails with `PINFOLD_ERR_CLAIM_LOST`. If another
+/// client deletes the member's znode during the call, the call can delete the znode of the next
+/// member with that ID.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
 ///   returns.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_HANDLE`.
+/// Errors: `PINFOLD_ERR_CLAIM_LOST`, `PINFOLD_ERR_INVALID_HANDLE`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_group_leave(
     client: *mut pinfold_client_t,
@@ -219,9 +222,11 @@ pub extern "C" fn pinfold_group_members_async(
     })
 }
 
-/// Starts watching a group. The returned handle emits an event for each current member, then
-/// `initialized`, then an event whenever a member joins, changes its data or leaves. No change is
-/// missed, even if the connection is lost.
+/// Starts watching a group. The returned handle emits `member_joined` for each current member,
+/// then `initialized`, and then `member_joined`, `member_updated` or `member_left` for each
+/// change. No change is missed, even if the connection is lost. When the watch continues in a new
+/// session, the handle emits `session_renewed`. That event and `initialized` have an empty
+/// `member`.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `listener`: Receives the events of the returned handle. Must not be NULL.

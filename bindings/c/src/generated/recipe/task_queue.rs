@@ -23,7 +23,7 @@ use std::mem::MaybeUninit;
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_task`.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_QUEUE_FULL`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_task_queue_submit(
     client: *mut pinfold_client_t,
@@ -83,7 +83,7 @@ pub extern "C" fn pinfold_task_queue_submit_async(
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_path_count` and
 ///   `pinfold_reply_path_at`.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_QUEUE_FULL`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_task_queue_submit_many(
     client: *mut pinfold_client_t,
@@ -146,7 +146,7 @@ pub extern "C" fn pinfold_task_queue_submit_many_async(
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_path_count` and
 ///   `pinfold_reply_path_at`.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_QUEUE_FULL`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_task_queue_submit_many_keyed(
     client: *mut pinfold_client_t,
