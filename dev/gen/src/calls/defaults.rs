@@ -19,6 +19,7 @@ const DIFFERENCES: &[(&str, &str, &str)] = &[
     ("locking_queue_put", "priority", "`None` in Python and `undefined` in Node also mean 100"),
     ("read_write_lock_acquire", "mode", ONLY_C),
     ("task_queue_claim", "worker", GENERATED_ID),
+    ("task_queue_submit_many_keyed", "keys", UNSET),
     ("worker_start", "id", GENERATED_ID),
     ("worker_stop", "grace_ms", "`timeout=None` in Python means 0, `timeoutMs` in Node is 8000"),
     ("", "wait_ms", "`timeout=None` in Python, no `timeoutMs` in Node"),
