@@ -65,14 +65,13 @@ static bool is_live(const pinfold_reply_t *workers, long long token)
 }
 
 static pinfold_status_t assign(const pinfold_term_t *term, const pinfold_reply_t *workers,
-                               int shard)
+                               int shard, const char *path)
 {
     size_t count = pinfold_reply_item_count(workers);
     if (count == 0)
         return PINFOLD_OK;
 
-    char path[32], text[32];
-    snprintf(path, sizeof path, "/index/shards/%d", shard);
+    char text[32];
     pinfold_status_t status = read_text(term->client, path, text, sizeof text);
     if (status != PINFOLD_OK)
         return status;
@@ -104,8 +103,13 @@ static pinfold_status_t lead(void *unused, const pinfold_term_t *term)
             continue;
         pinfold_reply_t *workers;
         status = pinfold_group_members(term->client, "/index/workers", PINFOLD_FOREVER, &workers);
-        for (int shard = 0; shard < SHARDS && status == PINFOLD_OK; shard++)
-            status = assign(term, workers, shard);
+        for (int shard = 0; shard < SHARDS && status == PINFOLD_OK; shard++) {
+            char path[32];
+            snprintf(path, sizeof path, "/index/shards/%d", shard);
+            status = assign(term, workers, shard, path);
+            if (status == PINFOLD_ERR_NO_NODE) /* The znode's watch then causes another round. */
+                status = pinfold_tree_ensure(term->client, path, PINFOLD_FOREVER, NULL);
+        }
         pinfold_reply_free(workers);
     }
     return status; /* After an outage, the process campaigns again. */

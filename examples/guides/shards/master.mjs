@@ -1,5 +1,13 @@
 // Assigns shards to the live workers while it leads. See docs/coordination/own-master.md.
-import { Client, ensurePath, Group, LeaderElection, watchChildren, watchData } from "pinfold";
+import {
+  Client,
+  ensurePath,
+  Group,
+  LeaderElection,
+  PinfoldError,
+  watchChildren,
+  watchData,
+} from "pinfold";
 
 const SHARDS = 6;
 
@@ -15,14 +23,19 @@ async function assign(term) {
 
   for (let shard = 0; shard < SHARDS; shard++) {
     const path = `/index/shards/${shard}`;
-    const { data } = await client.get(path);
-    const [owner, revoked] = `${data ?? ""}`.split(" ");
     const chosen = workers[shard % workers.length]; // Put your own rule here.
-    if (!live.has(owner)) {
-      await term.write([{ op: "set", path, data: `${chosen.token}` }]);
-      console.log(`assigned shard ${shard} to ${chosen.id}`);
-    } else if (owner !== `${chosen.token}` && !revoked) {
-      await term.write([{ op: "set", path, data: `${owner} revoked` }]);
+    try {
+      const { data } = await client.get(path);
+      const [owner, revoked] = `${data ?? ""}`.split(" ");
+      if (!live.has(owner)) {
+        await term.write([{ op: "set", path, data: `${chosen.token}` }]);
+        console.log(`assigned shard ${shard} to ${chosen.id}`);
+      } else if (owner !== `${chosen.token}` && !revoked) {
+        await term.write([{ op: "set", path, data: `${owner} revoked` }]);
+      }
+    } catch (error) {
+      if (!(error instanceof PinfoldError && error.codeName === "NO_NODE")) throw error;
+      await ensurePath(client, path); // The znode's watch then causes another round.
     }
   }
 }

@@ -19,13 +19,16 @@ def assign(term: pinfold.Term) -> None:
 
     for shard in range(SHARDS):
         path = f"/index/shards/{shard}"
-        owner, _, revoked = (client.get(path).data or b"").decode().partition(" ")
         chosen = workers[shard % len(workers)]  # Put your own rule here.
-        if owner not in live:
-            term.write([pinfold.MultiOp.set(path, str(chosen.token).encode())])
-            print(f"assigned shard {shard} to {chosen.id}", flush=True)
-        elif owner != str(chosen.token) and not revoked:
-            term.write([pinfold.MultiOp.set(path, f"{owner} revoked".encode())])
+        try:
+            owner, _, revoked = (client.get(path).data or b"").decode().partition(" ")
+            if owner not in live:
+                term.write([pinfold.MultiOp.set(path, str(chosen.token).encode())])
+                print(f"assigned shard {shard} to {chosen.id}", flush=True)
+            elif owner != str(chosen.token) and not revoked:
+                term.write([pinfold.MultiOp.set(path, f"{owner} revoked".encode())])
+        except pinfold.NoNodeError:
+            pinfold.ensure_path(client, path)  # The znode's watch then causes another round.
 
 
 def lead(term: pinfold.Term) -> None:

@@ -166,3 +166,27 @@ def test_next_master_moves_only_a_released_shard(
             fleet.start(pinfold_server, "master", language)
             pinfold_client.set(PATHS[5], b"")
             wait_for_shards([kept, revoked, kept, revoked, kept, b"%d" % second.token])
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_deleted_shard_is_served_again(
+    fleet: Fleet, pinfold_server: pinfold.Server, pinfold_client: pinfold.Client, language: str
+) -> None:
+    fleet.start(pinfold_server, "master", language)
+    fleet.start(pinfold_server, "worker", language)
+    fleet.wait_until_served(pinfold_client, [language], "normal")
+
+    pinfold_client.delete(PATHS[5])
+    fleet.wait_until_served(pinfold_client, [language], "normal")
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_worker_leaves_at_sigterm(
+    fleet: Fleet, pinfold_server: pinfold.Server, pinfold_client: pinfold.Client, language: str
+) -> None:
+    fleet.start(pinfold_server, "master", language)
+    worker = fleet.start(pinfold_server, "worker", language)
+    fleet.wait_until_served(pinfold_client, [language], "normal")
+
+    assert fleet.stop(worker, signal.SIGTERM) == 0
+    assert pinfold.Group(pinfold_client, "/index/workers").members() == []

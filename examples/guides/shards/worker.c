@@ -2,6 +2,7 @@
 
 #include <pinfold.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,12 +18,22 @@ static uint64_t assignments; /* the handle of the cache */
 static pthread_mutex_t mode_mutex = PTHREAD_MUTEX_INITIALIZER;
 static char mode[64];
 
+static volatile sig_atomic_t is_member, is_stopping;
+
 static void check(pinfold_status_t status)
 {
     if (status != PINFOLD_OK) {
         fprintf(stderr, "%s: %s\n", pinfold_status_name(status), pinfold_last_message());
         exit(1);
     }
+}
+
+static void stop(int number)
+{
+    (void)number;
+    is_stopping = 1;
+    if (!is_member)
+        _exit(0); /* Ends the wait in pinfold_group_join. */
 }
 
 static void set_mode(void *unused, const uint8_t *data, size_t length, const pinfold_stat_t *stat)
@@ -39,9 +50,13 @@ static void set_mode(void *unused, const uint8_t *data, size_t length, const pin
 /* Does one short step of work. Send `token` with each write to another system. */
 static void work(int shard, long long token)
 {
+    /* Holding the mutex during the step would block the callback thread. */
+    char current[sizeof mode];
     pthread_mutex_lock(&mode_mutex);
-    printf("%s works on shard %d with token %lld in %s mode\n", name, shard, token, mode);
+    strcpy(current, mode);
     pthread_mutex_unlock(&mode_mutex);
+
+    printf("%s works on shard %d with token %lld in %s mode\n", name, shard, token, current);
 }
 
 static pinfold_status_t serve(uint64_t membership, long long member_token, int shard)
@@ -57,7 +72,9 @@ static pinfold_status_t serve(uint64_t membership, long long member_token, int s
     int exists = pinfold_reply_stat(node, &stat);
     pinfold_reply_free(node);
 
-    if (!exists || atoll(text) != member_token || !pinfold_client_holds(client, membership))
+    if (!exists || atoll(text) != member_token)
+        return PINFOLD_OK;
+    if (is_stopping || !pinfold_client_holds(client, membership))
         return PINFOLD_OK;
     if (!strstr(text, "revoked")) {
         work(shard, stat.mzxid);
@@ -67,12 +84,13 @@ static pinfold_status_t serve(uint64_t membership, long long member_token, int s
     /* The next round repeats a lost release, which the version makes safe. */
     pinfold_status_t status =
         pinfold_client_set(client, path, "", 0, stat.version, PINFOLD_FOREVER, NULL);
-    if (status == PINFOLD_ERR_CONNECTION_LOSS || status == PINFOLD_ERR_BAD_VERSION)
+    if (status == PINFOLD_ERR_CONNECTION_LOSS || status == PINFOLD_ERR_BAD_VERSION ||
+        status == PINFOLD_ERR_NO_NODE)
         return PINFOLD_OK;
     return status;
 }
 
-/* Joins the group, and serves the assigned shards until the membership is lost. */
+/* Joins the group, and serves the assigned shards until a loss or a stop. */
 static pinfold_status_t join_and_serve(void)
 {
     pinfold_reply_t *reply;
@@ -82,11 +100,13 @@ static pinfold_status_t join_and_serve(void)
     long long member_token = pinfold_reply_token(reply);
     pinfold_reply_free(reply);
 
-    while (status == PINFOLD_OK && pinfold_client_holds(client, membership)) {
+    is_member = status == PINFOLD_OK;
+    while (status == PINFOLD_OK && !is_stopping && pinfold_client_holds(client, membership)) {
         for (int shard = 0; shard < SHARDS && status == PINFOLD_OK; shard++)
             status = serve(membership, member_token, shard);
         sleep(1);
     }
+    is_member = 0;
     return status;
 }
 
@@ -112,11 +132,14 @@ int main(int argc, char **argv)
     assignments = pinfold_reply_recipe(reply);
     pinfold_reply_free(reply);
 
-    for (;;) {
+    signal(SIGINT, stop);
+    signal(SIGTERM, stop);
+    while (!is_stopping) {
         pinfold_status_t status = join_and_serve();
         if (status == PINFOLD_ERR_SESSION_EXPIRED || status == PINFOLD_ERR_NOT_CONNECTED)
             printf("%s joins again after %s\n", name, pinfold_status_name(status));
         else
             check(status);
     }
+    pinfold_client_free(client); /* leaves the group */
 }

@@ -9,6 +9,7 @@ if (!name) throw new Error("usage: node worker.mjs NAME");
 const hosts = process.env.PINFOLD_HOSTS ?? "127.0.0.1:2181";
 const client = await Client.connect(hosts, { renewSession: true });
 let mode = "normal";
+const stop = new AbortController();
 
 /** @param {Buffer | null} data */
 function setMode(data) {
@@ -32,13 +33,13 @@ async function work(shard, token) {
 async function serve(membership, assignments, shard) {
   const path = `/index/shards/${shard}`;
   const node = await assignments.get(path);
-  if (node === null || !membership.isHeld) return;
+  if (node === null || stop.signal.aborted || !membership.isHeld) return;
   if (`${node.data}` === `${membership.token}`) {
     await work(shard, node.stat.mzxid);
   } else if (`${node.data}` === `${membership.token} revoked`) {
     // The next round repeats a lost release, which the version makes safe.
     await client.set(path, "", node.stat.version).catch((error) => {
-      if (!["CONNECTION_LOSS", "BAD_VERSION"].includes(error.codeName)) throw error;
+      if (!["CONNECTION_LOSS", "BAD_VERSION", "NO_NODE"].includes(error.codeName)) throw error;
     });
   }
 }
@@ -47,15 +48,19 @@ const OUTAGE = ["SESSION_EXPIRED", "NOT_CONNECTED"];
 
 await watchData(client, "/index/mode", setMode, { wait: true });
 const assignments = await TreeCache.start(client, "/index/shards");
-while (true) {
+process.on("SIGINT", () => stop.abort()).on("SIGTERM", () => stop.abort());
+while (!stop.signal.aborted) {
   try {
-    const membership = await new Group(client, "/index/workers").join(name);
-    while (membership.isHeld) {
+    const group = new Group(client, "/index/workers");
+    const membership = await group.join(name, { signal: stop.signal });
+    while (membership.isHeld && !stop.signal.aborted) {
       for (let shard = 0; shard < SHARDS; shard++) await serve(membership, assignments, shard);
       await setTimeout(1000);
     }
   } catch (error) {
+    if (error instanceof PinfoldError && stop.signal.aborted) break;
     if (!(error instanceof PinfoldError && OUTAGE.includes(error.codeName))) throw error;
     console.log(`${name} joins again after ${error.codeName}`);
   }
 }
+await client.close(); // leaves the group
