@@ -3,7 +3,9 @@
 //     pinfold::Client client("127.0.0.1:2181");
 //     client.create("/hello", "world");
 //     std::cout << client.get("/hello").data.value_or("");
-//     auto hold = client.lock("/backup").acquire();  // released at the end of the scope
+//     auto hold = client.lock("/backup").acquire();
+//     while (hold.holds() && has_work()) do_one_step();
+//     hold.release();  // waits; the destructor would only start the release
 //
 // The wrapper is header-only and links against the C library. The rules in pinfold.h also apply
 // here. Names follow the C API, so pinfold_task_queue_submit(client, "/jobs", ...) becomes
@@ -2543,7 +2545,8 @@ template <class Mode>
 using BasicMaster = Owned<MasterCalls, Nothing, Mode>;
 
 /// A worker that receives tasks from a master. Destroying it returns its unfinished tasks to the
-/// queue, and waits for the running handler.
+/// queue, and waits for the running handler. Pass the event's token with each report, because a
+/// late report with the default of 0 can end a newer attempt.
 template <class Mode>
 class WorkerCalls : public Caller<WorkerCalls, Mode, std::uint64_t> {
 public:
@@ -4310,6 +4313,9 @@ public:
     /// Starts a worker that calls `function` for one task at a time, as a callback of this client.
     /// If the function returns a std::string, that becomes the task's result. If it throws, the
     /// attempt fails.
+    ///
+    /// A running task delays the client's other callbacks, including those that report the loss of
+    /// a lock or a partition. Give the worker a client of its own.
     ///
     /// Destroying the handle gives a running task 8 seconds to finish. After that, the task returns
     /// to the queue while the destructor still waits for `function`. To allow more time, first call

@@ -3,7 +3,9 @@
 //     pinfold::Client client("127.0.0.1:2181");
 //     client.create("/hello", "world");
 //     std::cout << client.get("/hello").data.value_or("");
-//     auto hold = client.lock("/backup").acquire();  // released at the end of the scope
+//     auto hold = client.lock("/backup").acquire();
+//     while (hold.holds() && has_work()) do_one_step();
+//     hold.release();  // waits; the destructor would only start the release
 //
 // The wrapper is header-only and links against the C library. The rules in pinfold.h also apply
 // here. Names follow the C API, so pinfold_task_queue_submit(client, "/jobs", ...) becomes

@@ -207,6 +207,9 @@ public:
     /// If the function returns a std::string, that becomes the task's result. If it throws, the
     /// attempt fails.
     ///
+    /// A running task delays the client's other callbacks, including those that report the loss of
+    /// a lock or a partition. Give the worker a client of its own.
+    ///
     /// Destroying the handle gives a running task 8 seconds to finish. After that, the task returns
     /// to the queue while the destructor still waits for `function`. To allow more time, first call
     /// `stop(grace)` or `drain()`.

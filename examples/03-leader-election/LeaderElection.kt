@@ -1,4 +1,3 @@
-import kotlinx.coroutines.async
 import kotlinx.coroutines.runBlocking
 import pinfold.Client
 import pinfold.LeaderElection
@@ -14,20 +13,22 @@ private fun elect(hosts: String) =
         val clients = List(2) { Client.connect(hosts) }
         val (electionOfA, electionOfB) = clients.map { LeaderElection(it, "/election") }
 
-        val a = electionOfA.campaign("A".encodeToByteArray())
-        println("A leads")
-        println("leader is ${electionOfB.leader()?.data?.decodeToString()}")
-        val campaignOfB = async { electionOfB.campaign("B".encodeToByteArray()) }
-
-        a.resign()
+        // `lead` resigns when its block returns or throws. A service would loop while
+        // `isActive && term.isHeld`, as in guides/Service.kt.
+        val first =
+            electionOfA.lead("A".encodeToByteArray()) { term ->
+                println("A leads")
+                println("leader is ${electionOfB.leader()?.data?.decodeToString()}")
+                term.token
+            }
         println("A resigned")
-        val b = campaignOfB.await()
-        println("B leads")
-        // A storage system can fence off a former leader by rejecting any token that is lower than
-        // the highest token it has seen.
-        println("token grew: ${b.token > a.token}")
 
-        b.resign()
+        electionOfB.lead("B".encodeToByteArray()) { term ->
+            println("B leads")
+            // A storage system can fence off a former leader by rejecting any token that is lower
+            // than the highest token it has seen.
+            println("token grew: ${term.token > first}")
+        }
         println("done")
         clients.forEach(Client::close)
     }

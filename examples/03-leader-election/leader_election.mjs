@@ -8,6 +8,7 @@ const [electionOfA, electionOfB] = clients.map((client) => new LeaderElection(cl
 await ensurePath(clients[1], "/report");
 
 // `run` calls its function when elected, and again after a loss. It resigns when that returns.
+// A service would loop while `term.isHeld`.
 const first = await electionOfA.run(
   async (term) => {
     console.log("A leads");

@@ -24,7 +24,7 @@ async def election(hosts: str) -> None:
     async with Client(hosts, renew_session=True) as a, Client(hosts, renew_session=True) as b:
         await ensure_path(b, "/report")
         # `run` calls its function when elected, and resigns when that returns. After a loss, it
-        # cancels the function and campaigns again.
+        # cancels the function and campaigns again. A service would loop while `term.held`.
         first = await LeaderElection(a, "/election").run(lead_a, b"A", stop_on_signals=True)
         print("A resigned")
         await LeaderElection(b, "/election").run(lead_b, b"B", stop_on_signals=True)

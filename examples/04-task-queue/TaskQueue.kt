@@ -1,4 +1,6 @@
+import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.runBlocking
+import kotlinx.coroutines.withContext
 import pinfold.Client
 import pinfold.Server
 import pinfold.TaskQueue
@@ -19,9 +21,15 @@ private fun work(hosts: String) =
 
             repeat(tasks.size) {
                 val claim = queue.claim("w1")
-                val text = claim.payload.decodeToString()
-                println("claimed $text")
-                claim.complete(text.uppercase().encodeToByteArray())
+                try {
+                    check(claim.isHeld) { "the claim was lost" }
+                    val text = claim.payload.decodeToString()
+                    println("claimed $text")
+                    claim.complete(text.uppercase().encodeToByteArray())
+                } finally {
+                    // Returns the task to the queue unless it is complete.
+                    withContext(NonCancellable) { claim.release() }
+                }
             }
 
             for ((text, task) in texts.zip(tasks)) {

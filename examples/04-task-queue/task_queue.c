@@ -32,6 +32,13 @@ static void work(pinfold_client_t *client)
     pinfold_reply_t *reply;
     check(pinfold_task_queue_claim(client, "/queue", "worker", NULL, 0, NULL, PINFOLD_FOREVER,
                                    &reply));
+    uint64_t claim = pinfold_reply_recipe(reply);
+    if (!pinfold_client_holds(client, claim)) {
+        fprintf(stderr, "the claim was lost\n");
+        exit(1);
+    }
+
+    /* If this work can fail, return the task to the queue with pinfold_claim_fail. */
     size_t length;
     const uint8_t *payload = pinfold_reply_data(reply, &length);
     printf("claimed %.*s\n", (int)length, (const char *)payload);
@@ -40,7 +47,6 @@ static void work(pinfold_client_t *client)
         length = sizeof result;
     for (size_t i = 0; i < length; i++)
         result[i] = (char)toupper(payload[i]);
-    uint64_t claim = pinfold_reply_recipe(reply);
     check(pinfold_claim_complete(client, claim, result, length, PINFOLD_FOREVER, NULL));
     pinfold_reply_free(reply);
 }

@@ -5,6 +5,7 @@
 #include <iostream>
 #include <optional>
 #include <pinfold.hpp>
+#include <stdexcept>
 #include <vector>
 
 static std::string to_upper(std::string text) {
@@ -26,6 +27,7 @@ int main(int argc, char** argv) {
         // If an exception is thrown before the task is completed, the claim's destructor returns
         // the task to the queue.
         const pinfold::Claim claim = queue.claim("worker");
+        if (!claim.holds()) throw std::runtime_error("the claim was lost");
         std::cout << "claimed " << claim.payload << '\n';
         claim.complete(to_upper(claim.payload));
     }

@@ -11,8 +11,13 @@ console.log(`submitted ${tasks.length}`);
 
 for (const _ of tasks) {
   const claim = await queue.claim("w1");
-  console.log(`claimed ${claim.payload}`);
-  await claim.complete(claim.payload.toString().toUpperCase());
+  try {
+    if (!claim.isHeld) throw new Error("the claim was lost");
+    console.log(`claimed ${claim.payload}`);
+    await claim.complete(claim.payload.toString().toUpperCase());
+  } finally {
+    await claim.release(); // returns the task to the queue unless it is complete
+  }
 }
 
 for (const [index, task] of tasks.entries()) {

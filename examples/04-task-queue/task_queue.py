@@ -12,10 +12,13 @@ def queue(hosts: str) -> None:
         tasks = [queue.submit(text.encode()) for text in texts]
         print("submitted", len(tasks))
         for _ in tasks:
-            claim = queue.claim("worker")
-            print("claimed", claim.payload.decode())
-            # Committed in one step with giving up the claim: once, or not at all.
-            claim.complete(claim.payload.upper())
+            # If the block raises, the attempt fails and the task is retried.
+            with queue.claim("worker") as claim:
+                if not claim.held:
+                    raise RuntimeError("the claim was lost")
+                print("claimed", claim.payload.decode())
+                # Committed in one step with giving up the claim: once, or not at all.
+                claim.complete(claim.payload.upper())
         for text, task in zip(texts, tasks, strict=True):
             print("result", text, "=", queue.result(task).result.decode())
         counts = queue.counts()

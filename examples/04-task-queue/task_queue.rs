@@ -23,7 +23,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     println!("submitted {}", tasks.len());
     for _ in &tasks {
+        // Dropping a claim before it is complete fails the attempt, and the task is retried.
         let claim = queue.claim("worker").await?;
+        if !claim.is_held() {
+            return Err("the claim was lost".into());
+        }
         let text = String::from_utf8_lossy(&claim.payload).into_owned();
         println!("claimed {text}");
         claim.complete(text.to_uppercase().into()).await?;

@@ -15,7 +15,9 @@ async def main() -> None:
             await hold.write([MultiOp.set("/report", b"...")])
 
         async with LeaderElection(client, "/election").lead() as term:
-            print("elected with a higher token:", term.token > hold.token)
+            # After a pause of the process, a step could start before the cancellation arrives.
+            if term.held:
+                print("elected with a higher token:", term.token > hold.token)
 
 
 asyncio.run(main())

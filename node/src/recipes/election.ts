@@ -129,9 +129,11 @@ export class LeaderElection {
    * must not end the loop:
    *
    *     for await (const term of election.terms("web-1")) {
-   *       await work(term.signal).catch((error) => {
+   *       try {
+   *         while (term.isHeld) await doOneStep(term.signal);
+   *       } catch (error) {
    *         if (!term.signal.aborted && error.codeName !== "CONNECTION_LOSS") throw error;
-   *       });
+   *       }
    *     }
    *
    * Aborting the signal of the options aborts that of the current term, and the loop then rejects

@@ -79,12 +79,16 @@ impl LeaderElection {
     /// another leader. This method then campaigns again, in a new session if necessary, and
     /// restarts `work` in the next term.
     ///
+    /// The future can only be dropped while it waits, and after a pause of the process it can
+    /// resume before the loss is reported. For work that is not a guarded write, use
+    /// [`LeaderElection::run`] and check `is_held` before each step.
+    ///
     /// ```no_run
     /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
     /// let election = pinfold_recipes::LeaderElection::new(client, "/leader");
     /// election
     ///     .lead("web-1", async |term| {
-    ///         // This future is dropped if the process loses leadership.
+    ///         // The server rejects this write if the process has lost leadership.
     ///         term.write(vec![]).await
     ///     })
     ///     .await??;

@@ -49,8 +49,12 @@ use crate::queue::standby;
 /// let queue = pinfold_recipes::LockingQueue::new(client, "/work");
 /// queue.put("resize 7.png").await?;
 /// let item = queue.consume().await?;
-/// println!("claimed {:?} with fencing token {}", item.item().data, item.token());
-/// item.complete().await
+/// if item.is_held() {
+///     println!("processing {:?} with fencing token {}", item.item().data, item.token());
+///     item.complete().await?;
+/// }
+/// // Dropping an item that is not complete returns it to the queue.
+/// # Ok(())
 /// # }
 /// ```
 #[derive(Clone, Debug)]

@@ -120,7 +120,8 @@ const HANDLES: &[Handle] = &[
     Handle {
         name: "Worker",
         doc: "A worker that receives tasks from a master. Destroying it returns its unfinished \
-              tasks to the queue, and waits for the running handler.",
+              tasks to the queue, and waits for the running handler. Pass the event's token with \
+              each report, because a late report with the default of 0 can end a newer attempt.",
         created_by: &["worker_start"],
         calls: &[
             "worker_complete",

@@ -103,7 +103,12 @@ public class Group(
     }
 }
 
-/** This client's membership in a [Group]. */
+/**
+ * This client's membership in a [Group].
+ *
+ * A membership does not support [write], which always throws [InvalidHandleException]. Add [check]
+ * to a `multi` instead.
+ */
 public class Membership internal constructor(
     session: Session,
     fields: HoldFields,

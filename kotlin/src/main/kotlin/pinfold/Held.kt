@@ -41,6 +41,9 @@ public open class Held internal constructor(
      * all of its child coroutines are cancelled. An error is logged if the block is still running
      * 5 seconds later.
      *
+     * Check `isActive && isHeld` before each step. After a pause of the process, the block can
+     * resume before it is cancelled, whereas [isHeld] reads the clock.
+     *
      * @throws ClaimLostException if the resource is lost before the block completes. If it has
      *   already been lost or released, the block does not run.
      */

@@ -25,7 +25,9 @@ private const val TIMEOUT_CODE = -1004
 /**
  * Elects one leader among the clients that campaign at the same path.
  *
- *     LeaderElection(client, "/leader").lead { runScheduler() }
+ *     LeaderElection(client, "/leader").lead { term ->
+ *         while (isActive && term.isHeld) doOneStep()
+ *     }
  *
  * @param path The path of the election's znode. It is created if it does not exist.
  * @param layout The naming scheme for the candidates' znodes. Use another library's layout to share
@@ -96,8 +98,11 @@ public class LeaderElection(
      * [renewSession][ClientOptions.renewSession] if the block calls the client directly.
      *
      *     election.terms().collect { term ->
-     *         term.whileHeldOrNull { runScheduler() }
+     *         term.whileHeldOrNull { while (isActive && term.isHeld) doOneStep() }
      *     }
+     *
+     * Collect the flow directly. With `flowOn`, `buffer` or `collectLatest`, it does not wait for
+     * the collector, and resigns each term at once.
      */
     public fun terms(data: ByteArray = ByteArray(0)): Flow<Leadership> =
         flow {

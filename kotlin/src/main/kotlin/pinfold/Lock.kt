@@ -16,7 +16,9 @@ import kotlin.time.Duration
  *
  * The lock is fair, so waiting clients acquire it in request order. It is not reentrant.
  *
- *     Lock(client, "/backup").withLock { backUp() }
+ *     Lock(client, "/backup").withLock { hold ->
+ *         while (isActive && hold.isHeld && hasWork()) doOneStep()
+ *     }
  */
 public class Lock private constructor(
     private val queue: LockQueue,

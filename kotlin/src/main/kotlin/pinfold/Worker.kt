@@ -60,7 +60,9 @@ public sealed interface WorkerEvent {
 /**
  * A worker, which processes the tasks that a [Master] assigns to it.
  *
- *     Worker.start(client, "/app", capacity = 8) { resize(it.payload) }
+ *     Worker.start(client, "/app", capacity = 8, context = Dispatchers.IO) { resize(it.payload) }
+ *
+ * A handler with several steps must check `isActive` and [Assignment.isHeld] before each of them.
  */
 public class Worker private constructor(
     private val session: Session,
@@ -85,7 +87,8 @@ public class Worker private constructor(
     /**
      * Suspends until the process receives SIGTERM or SIGINT, then stops this worker as [stop] does.
      * A second signal ends the [grace] period. The signals do not shut down the JVM while this
-     * function runs. Cancelling the caller also stops the worker.
+     * function runs, so inside a framework, call [stop] from its shutdown hook instead. Cancelling
+     * the caller also stops the worker.
      *
      * Also returns if the worker is stopped in another way.
      *
