@@ -9,12 +9,12 @@ static pinfold_status_t lead(void *path, const pinfold_term_t *term) {
     int length = snprintf(token, sizeof token, "%lld", (long long)term->token);
     printf("leading with token %s\n", token);
     while (pinfold_client_holds(term->client, term->recipe)) {
+        poll(NULL, 0, 100); /* one short step of work */
         pinfold_multi_t *ops = pinfold_multi_new();
         pinfold_multi_set(ops, path, token, length, PINFOLD_ANY_VERSION);
         int error = pinfold_hold_write(term->client, term->recipe, ops, PINFOLD_FOREVER, NULL);
         pinfold_multi_free(ops);
         if (error) return error; /* after a loss, the process campaigns again */
-        poll(NULL, 0, 100);      /* one short step of work */
         printf("finished a step with token %s\n", token);
     }
     return PINFOLD_OK;

@@ -12,8 +12,8 @@ await new LeaderElection(client, "/guide/leader").run(
   async (term) => {
     console.log(`leading with token ${term.token}`);
     while (term.isHeld) {
-      await term.write([{ op: "set", path: "/guide/status", data: `${term.token}` }]);
       await setTimeout(100); // Do the leader's work here, in short steps.
+      await term.write([{ op: "set", path: "/guide/status", data: `${term.token}` }]);
       console.log(`finished a step with token ${term.token}`);
     }
   },

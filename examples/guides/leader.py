@@ -11,8 +11,8 @@ hosts = os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")
 def lead(term: pinfold.Term) -> None:
     print(f"leading with token {term.token}", flush=True)
     while term.held:  # false before another process can be elected
-        term.write([pinfold.MultiOp.set("/guide/status", str(term.token).encode())])
         time.sleep(0.1)  # Do the leader's work here, in short steps.
+        term.write([pinfold.MultiOp.set("/guide/status", str(term.token).encode())])
         print(f"finished a step with token {term.token}", flush=True)
 
 

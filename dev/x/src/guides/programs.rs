@@ -3,7 +3,7 @@
 //! `cargo x chaos outages` runs the tutorials' leaders.
 
 use super::{Args, start_server};
-use crate::build::{cache, capi, node, python, workspace};
+use crate::build::{cache, capi, kotlin, node, python, workspace};
 use crate::processes::Process;
 use crate::step::{self, Steps};
 use anyhow::{Context, Result, ensure};
@@ -70,6 +70,7 @@ const SCENARIOS: &[Scenario] = &[
         programs: &["znodes.py", "znodes.mjs", "znodes.c"],
         reactions: &[],
     },
+    Scenario { background: None, programs: &["registry.py", "registry.mjs"], reactions: &[] },
     Scenario { background: None, programs: &["test_reference.py"], reactions: &[] },
     Scenario { background: None, programs: &["test_master_worker.py"], reactions: &[] },
     Scenario { background: None, programs: &["test_leader.py", "leader.test.mjs"], reactions: &[] },
@@ -91,6 +92,8 @@ const TUTORIALS: &[[&str; 3]] = &[
 /// The test of the guide to one's own master, which starts its own servers.
 const SHARDS: &str = "shards/test_shards.py";
 const PARTITIONS: &str = "partitions/test_partitions.py";
+/// The test of the guides' leaders, lock holders and consumers, which starts its own servers.
+const HOLDERS: &str = "test_holders.py";
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     let is_selected =
@@ -107,6 +110,9 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     }
     if args.selects(PARTITIONS) {
         step::record_result(PARTITIONS, check_partitions(), failures);
+    }
+    if args.selects(HOLDERS) {
+        step::record_result(HOLDERS, check_holders(), failures);
     }
     if args.selects("tsconfig.json") {
         step::record_result("tsconfig.json", check_types(), failures);
@@ -155,6 +161,15 @@ fn check_shards() -> Result<()> {
 fn check_partitions() -> Result<()> {
     let mut test = pytest(PARTITIONS)?;
     test.env("C_CONSUMER", capi::compile(&path("partitions/consumer.c"))?);
+    step::output(&mut test).map(drop)
+}
+
+fn check_holders() -> Result<()> {
+    let mut test = pytest(HOLDERS)?;
+    test.env("C_LEADER", capi::compile(&path("polling_leader.c"))?);
+    if !step::skip_without(kotlin::TOOLS, "the Kotlin guide's leader") {
+        test.env("KOTLIN_LEADER", kotlin::program(&path("Service.kt"))?.command.join("\n"));
+    }
     step::output(&mut test).map(drop)
 }
 
