@@ -37,7 +37,9 @@ class Fleet:
         }[Path(program).suffix]
         variables = os.environ | {"PINFOLD_HOSTS": self.address}
         directory = Path(__file__).parent
-        self.processes[program] = subprocess.Popen([*command, program], cwd=directory, env=variables)
+        self.processes[program] = subprocess.Popen(
+            [*command, program], cwd=directory, env=variables
+        )
 
     def read_offsets(self) -> None:
         for item in ITEMS:
@@ -50,7 +52,8 @@ class Fleet:
         shares: Counter[str] = Counter()
         for item in ITEMS:
             with suppress(pinfold.NoNodeError):
-                shares[self.client.get(f"/consumers/claims/{item}").data.split()[0].decode()] += 1
+                claim = self.client.get(f"/consumers/claims/{item}").data or b""
+                shares[claim.split()[0].decode()] += 1
         return shares
 
     def wait_until_served(self, programs: list[str]) -> None:

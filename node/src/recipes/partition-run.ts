@@ -123,7 +123,11 @@ export class PartitionRun {
 /** Adds the item to the stack of `error`, which keeps its identity and its message. */
 function nameItem(error: unknown, item: string): unknown {
   if (error instanceof Error) {
-    Reflect.set(error, "stack", `${error.stack}\n    while working on the item ${JSON.stringify(item)}`);
+    Reflect.set(
+      error,
+      "stack",
+      `${error.stack}\n    while working on the item ${JSON.stringify(item)}`,
+    );
   }
   return error;
 }

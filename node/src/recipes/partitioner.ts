@@ -30,7 +30,13 @@ export interface PartitionerOptions {
 
 const EVENTS_BESIDE_RUN = "cannot read a partitioner's events beside run()";
 
-const START: argument.Names<PartitionerOptions> = { id: 1, items: 1, capacity: 1, even: 1, signal: 1 };
+const START: argument.Names<PartitionerOptions> = {
+  id: 1,
+  items: 1,
+  capacity: 1,
+  even: 1,
+  signal: 1,
+};
 
 /**
  * A member of a group that divides items among its members. Most programs call `run`.

@@ -77,7 +77,8 @@ class Partitioner(Followed):
         """Replaces the events with a run. Returns ``None`` if an earlier run has been stopped."""
         run = PartitionRun(self._client, self._recipe, kind)
         # Unlike an assignment, this lets only one of two threads win.
-        if vars(self).setdefault("_run", run) is not run:
+        is_first = vars(self).setdefault("_run", run) is run
+        if not is_first:
             if self._is_stopped:
                 return None
             raise InvalidArgumentError("run() can be called only once for a partitioner")
@@ -124,5 +125,6 @@ def start_partitioner(
     """Begins to take part."""
     if not isinstance(even, bool):
         raise TypeError(f"even must be a bool, not {type(even).__name__}")
-    call = ("partitioner_start_even" if even else "partitioner_start", path, id, list(items), capacity)
+    operation = "partitioner_start_even" if even else "partitioner_start"
+    call = (operation, path, id, list(items), capacity)
     return follow(client, kind, *call, timeout=timeout)

@@ -171,7 +171,7 @@ async fn divide_evenly<'a>(items: &[String], members: &[Weight<'a>]) -> Vec<Opti
 /// The room that the members have left in an even division.
 ///
 /// A member's quota is its share of the total capacity, times the number of items. Each member gets
-/// the floor of its quota. The remaining items are spare places, which raise a member to the ceiling.
+/// the floor of its quota. Each remaining item is a spare place, which raises one to its ceiling.
 struct Places {
     members: Vec<MemberPlaces>,
     spare: usize,

@@ -57,7 +57,7 @@ impl Partitioner {
     /// # Errors
     /// Any other error of the work stops the run as in [`Partitioner::run_until`]. The first one is
     /// returned, with the item in its message. Returns `SESSION_EXPIRED` if the session expires and
-    /// the client does not have `renew_session`, and otherwise the errors of [`Partitioner::close`].
+    /// the client does not have `renew_session`. Also returns the errors of [`Partitioner::close`].
     ///
     /// # Panics
     /// If the work panics, the run stops and then resumes the panic.
