@@ -50,7 +50,9 @@ pub(crate) fn lines_without(text: &str, is_left_out: impl Fn(&str) -> bool) -> V
     let is_kept = |line: usize| {
         !left_out.iter().any(|property| (property.line..=property.end).contains(&line))
     };
-    text.lines().enumerate().filter(|(at, _)| is_kept(at + 1)).map(|(_, line)| line).collect()
+    // As in `parse`, a carriage return alone also ends a line.
+    let lines = text.lines().flat_map(|line| line.split('\r'));
+    lines.enumerate().filter(|(at, _)| is_kept(at + 1)).map(|(_, line)| line).collect()
 }
 
 /// Returns `text` with `mask` in place of the value of each setting whose key matches `is_masked`.
@@ -210,5 +212,13 @@ mod tests {
         assert_eq!(single(r"k=\u00e9\ud83d\ude00"), ("k".into(), "é😀".into()));
         assert_eq!(parse("a=1\nk=\\u12x4\n"), Err(2));
         assert_eq!(parse("k=\\u12"), Err(1));
+    }
+
+    #[test]
+    fn settings_are_left_out_with_every_line_end() {
+        for end in ["\n", "\r\n", "\r"] {
+            let text = ["a=1", "b=2\\", "3", "c=4"].join(end);
+            assert_eq!(lines_without(&text, |key| key == "b"), ["a=1", "c=4"], "{end:?}");
+        }
     }
 }
