@@ -59,3 +59,30 @@ fn create_names_the_missing_parent() {
     let error = stderr_of(&server, &["create", "/a/b"]);
     assert_eq!(error, "pinfold: /a/b: NO_NODE: there is no parent /a\n");
 }
+
+#[test]
+fn server_reports_a_missing_member_list_and_https_only_metrics() {
+    use std::io::{BufRead, BufReader};
+    use std::process::{Command, Stdio};
+
+    use rustix::process::{Pid, Signal, kill_process};
+
+    let dir = tempfile::tempdir().unwrap();
+    let class = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+    let mut command = Command::new(env!("CARGO_BIN_EXE_pinfold"));
+    command.args(["serve", "--listen=127.0.0.1:0", "--data-dir"]).arg(dir.path());
+    command.args(["-DstandaloneEnabled=false", "-DmetricsProvider.httpsPort=7443"]);
+    command.arg(format!("-DmetricsProvider.className={class}"));
+    let mut server = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let is_serving = BufReader::new(server.stdout.take().unwrap()).lines().next().is_some();
+    kill_process(Pid::from_child(&server), Signal::TERM).unwrap();
+
+    let output = server.wait_with_output().unwrap();
+    assert!(is_serving, "{output:?}");
+    for (level, message) in
+        [("WARN", "there is no server.N line"), ("ERROR", "set metricsProvider.httpPort")]
+    {
+        let is_match = |line: &str| line.contains(level) && line.contains(message);
+        assert!(text(&output.stderr).lines().any(is_match), "{output:?}");
+    }
+}
