@@ -5,15 +5,18 @@
 //! program exercises every recipe with that text and prints `ok` or an error. The harness also
 //! compares each program's memory, threads and file descriptors over time to detect leaks.
 //!
-//! Beside those programs, the `holders` work during the outages, and are paused in turn.
+//! Beside those programs, the `holders` work during the outages, and are paused in turn. The
+//! `tutorials` and the `partitions` each have their own server and faults.
 
 mod holders;
+mod partitions;
 mod tutorials;
 
 use crate::cluster::{Cluster, Config};
 use crate::harness::ScenarioArgs;
 use anyhow::{Context, Result, ensure};
 use holders::Holders;
+use partitions::Fleet;
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -42,7 +45,9 @@ const WARM_UP_ROUNDS: u32 = 12;
 /// than the session timeout and some are longer. After each outage, all recipes that the programs
 /// created at startup must work again. Meanwhile, holders in Python, Node and C store guarded
 /// checkpoints, and one of them is paused beyond its session after every second outage. On a
-/// second server, the tutorials' leaders and watchers go through kills, partitions and outages.
+/// second server, the tutorials' leaders and watchers go through kills, partitions and outages. On
+/// a third, the members of a partitioner go through one cycle of kills, pauses, an outage and a
+/// rolling deployment for every six outages.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Number of outages
@@ -104,12 +109,14 @@ struct Report {
     guarded_writes: u64,
     /// The usage of each language's program after the warm-up and at the end.
     processes: BTreeMap<&'static str, (Usage, Usage)>,
+    partitions: partitions::Report,
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{} outages; longest recovery: {} ms", self.rounds, self.longest_recovery_ms)?;
         write!(out, "\n{} pauses of holders; {} guarded writes", self.pauses, self.guarded_writes)?;
+        write!(out, "\n{}", self.partitions)?;
         for (language, (baseline, last)) in &self.processes {
             write!(out, "\n{language:8} {last} (after warm-up: {baseline})")?;
         }
@@ -124,24 +131,30 @@ pub fn run(args: &Args) -> Result<()> {
     let programs: Vec<Program> = programs.collect::<Result<_>>()?;
     let holder_programs = holders::LANGUAGES.into_iter().map(languages::holder);
     let holder_programs: Vec<Program> = holder_programs.collect::<Result<_>>()?;
+    let member_programs = holders::LANGUAGES.into_iter().map(languages::member);
+    let member_programs: Vec<Program> = member_programs.collect::<Result<_>>()?;
     let server = args.scenario.server.program()?;
     xtask::scenario::run(args.scenario.folder.as_deref(), async |dir| {
         let election = tutorials::start(&server, &dir.join("tutorials")).await?;
+        let fleet = Fleet::start(&member_programs, &server, &dir.join("partitions")).await?;
+        let cycles = args.rounds.div_ceil(OUTAGES.len() as u32);
         let mut cluster = Cluster::on_loopback(&server, dir, CONFIG).await?;
         let processes = programs.iter().map(|program| Process::spawn(program, cluster.address(1)));
         let mut processes: Vec<Process> = processes.collect::<Result<_>>()?;
         let mut holders = Holders::start(&holder_programs, cluster.address(1), dir)?;
 
-        // Both parts mostly wait, and each has its own server.
+        // All parts mostly wait, and each has its own server.
         let outcome = tokio::try_join!(
             run_rounds(&mut cluster, &mut processes, &mut holders, args.rounds),
             async { tutorials::run(election).await.context("the tutorials' election") },
+            async { fleet.run(cycles).await.context("the partitions") },
         );
         let violations = holders.violations();
         for violation in &violations {
             eprintln!("violation: {violation}");
         }
-        let (mut report, ()) = outcome?;
+        let (report, (), partitions) = outcome?;
+        let mut report = Report { partitions, ..report };
 
         let mut leaks = Vec::new();
         for process in &mut processes {

@@ -55,6 +55,13 @@ pub fn holder(language: &str) -> Result<Program> {
     prepare(language, binary, |extension| Ok(stem.with_extension(extension)))
 }
 
+/// Builds the partitioner's member of `cargo x chaos outages` for Python, Node or C.
+pub fn member(language: &str) -> Result<Program> {
+    let stem = workspace::root().join("dev/chaos/programs/members");
+    let binary = || bail!("the outages scenario has no member in Rust");
+    prepare(language, binary, |extension| Ok(stem.with_extension(extension)))
+}
+
 /// Builds the worker of `cargo x chaos fleet` for Python, Node or C.
 pub fn fleet(language: &str) -> Result<Program> {
     let stem = workspace::root().join("dev/chaos/programs/fleet");
