@@ -101,8 +101,9 @@ static void wait_until_owned(member_t *member, int count)
 
 static void revoked_work_writes_its_last_step_and_shares_are_even(void)
 {
-    member_t one = {client, "/even", "one", ITEM_COUNT, write_last_step, .options = {.even = 1}};
-    member_t two = {rival, "/even", "two", ITEM_COUNT, write_last_step,
+    /* The default division would give all items to the second member. */
+    member_t one = {client, "/even", "1", ITEM_COUNT, write_last_step, .options = {.even = 1}};
+    member_t two = {rival, "/even", "5", ITEM_COUNT, write_last_step,
                     .options = {.even = 1, .capacity = 5}};
     start(&one);
     wait_until_owned(&one, ITEM_COUNT);
@@ -111,7 +112,7 @@ static void revoked_work_writes_its_last_step_and_shares_are_even(void)
     EXPECT(one.owned == 1);
 
     stop(&two);
-    EXPECT(two.owned == 0 && !exists("/even/members/two"));
+    EXPECT(two.owned == 0 && !exists("/even/members/5"));
     wait_until_owned(&one, ITEM_COUNT);
     stop(&one);
 }
@@ -311,6 +312,8 @@ static void bad_input_is_rejected_before_joining(void)
     const pinfold_status_t invalid = PINFOLD_ERR_INVALID_ARGUMENT;
     EXPECT_STATUS(invalid, run("/bad", 1, NULL));
     EXPECT_STATUS(invalid, run(NULL, 1, forbidden));
+    EXPECT_STATUS(invalid, run("bad", 1, forbidden));
+    EXPECT(strstr(pinfold_last_message(), "must start with") != NULL);
     EXPECT_STATUS(invalid, pinfold_partitioner_stop(client, NULL));
 
     const char *const nested[] = {"a/b"}, *const missing[] = {NULL};

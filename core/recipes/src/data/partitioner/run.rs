@@ -166,7 +166,10 @@ fn name_item(error: &Error, item: &str) -> Error {
 /// Returns `SESSION_EXPIRED` if the session expires and the client does not have `renew_session`.
 /// Also returns the errors of [`Partitioner::start`] that no outage has caused.
 pub async fn join_for_run(builder: PartitionerBuilder) -> Result<Partitioner, Error> {
+    let checked = pinfold_client::path::validate(&builder.path);
+    checked.map_err(|error| invalid_argument(error.to_string()))?;
     validate_id(&builder.id)?;
+
     let join = async {
         let mut backoff = Backoff::new();
         loop {
