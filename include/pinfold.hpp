@@ -61,6 +61,7 @@
 #include <limits>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -2714,7 +2715,8 @@ struct ElectionOptions {
 
 namespace detail {
 
-/// One term of leadership in an election's run(). It is valid until the work returns.
+/// One term of leadership in an election's run(), or one ownership of an item in the run() of
+/// partitions. It is valid until the work returns.
 template <class Mode>
 class BasicTerm : public HoldFields {
 public:
@@ -2723,13 +2725,13 @@ public:
 
     /// Returns whether the work may continue. Check this before each step.
     bool holds() const { return pinfold_client_holds(term_.client, term_.recipe) != 0; }
-    /// Blocks until the term is lost or the run is stopped.
+    /// Blocks until the term is lost or revoked, or the run is stopped.
     void wait_lost() const { pinfold_term_wait_lost(&term_, PINFOLD_FOREVER); }
     /// Like wait_lost(), but returns false if `limit` elapses first.
     bool wait_lost(milliseconds limit) const {
         return pinfold_term_wait_lost(&term_, std::max<std::int64_t>(limit.count(), 0)) != 0;
     }
-    /// Applies `ops` atomically, but only if this process still leads.
+    /// Applies `ops` atomically, but only if this process still leads, or owns the item.
     typename Mode::template Answer<std::vector<MultiResult>> write(const Multi& ops) const {
         return HoldCalls<Mode>(term_.client, term_.recipe, Mode{}).write(ops);
     }
@@ -2737,6 +2739,37 @@ public:
 private:
     pinfold_term_t term_;
 };
+
+/// How one call of the application's work has ended.
+struct WorkOutcome {
+    Result<void> result;
+    /// The exception that the work has thrown, unless it is an Error.
+    std::exception_ptr exception;
+};
+
+/// Calls `work`, which returns nothing or a `Result<void>`.
+template <class Work, class... Args>
+Result<void> result_of_work(Work& work, Args&... args) {
+    if constexpr (std::is_void_v<decltype(work(args...))>) return work(args...), Result<void>();
+    else return work(args...);
+}
+
+/// Calls `work` from a callback of the library. Any exception but an Error fails that callback.
+template <class Work, class... Args>
+WorkOutcome call_work(Work& work, Args&... args) noexcept {
+#ifdef __cpp_exceptions
+    try {
+        return {result_of_work(work, args...), nullptr};
+    } catch (const Error& error) {
+        return {error, nullptr};
+    } catch (...) {
+        pinfold_callback_failed("the work threw an exception");
+        return {{}, std::current_exception()};
+    }
+#else
+    return {result_of_work(work, args...), nullptr};
+#endif
+}
 
 /// Runs a leader's work, and carries its errors and exceptions across pinfold_election_run.
 template <class Mode, class Work>
@@ -2754,38 +2787,106 @@ public:
         options.has_priority = from.priority.has_value();
         options.priority = from.priority.value_or(0);
         const auto status = pinfold_election_run(client, path.c_str(), lead, this, &options);
-        if (exception_) std::rethrow_exception(exception_);
+        if (outcome_.exception) std::rethrow_exception(outcome_.exception);
         if (status == PINFOLD_OK) return {};
         // After an expiry, the library's own message names the remedy.
-        if (status == result_.status() && status != PINFOLD_ERR_SESSION_EXPIRED) return result_;
+        if (status == outcome_.result.status() && status != PINFOLD_ERR_SESSION_EXPIRED)
+            return outcome_.result;
         return last_error(status);
     }
 
 private:
     static pinfold_status_t lead(void* data, const pinfold_term_t* term) noexcept {
         Leading& self = *static_cast<Leading*>(data);
-#ifdef __cpp_exceptions
-        try {
-            self.result_ = self.call(BasicTerm<Mode>(*term));
-        } catch (const Error& error) {
-            self.result_ = error;
-        } catch (...) {
-            self.exception_ = std::current_exception();
-            pinfold_callback_failed("the leader's work threw an exception");
-        }
-#else
-        self.result_ = self.call(BasicTerm<Mode>(*term));
-#endif
-        return self.result_.status();
-    }
-    Result<void> call(BasicTerm<Mode> term) {
-        if constexpr (std::is_void_v<decltype(work_(term))>) return work_(term), Result<void>();
-        else return work_(term);
+        BasicTerm<Mode> held(*term);
+        self.outcome_ = call_work(self.work_, held);
+        return self.outcome_.result.status();
     }
 
     Work& work_;
-    Result<void> result_;
+    WorkOutcome outcome_;
+};
+
+}  // namespace detail
+
+/// The options of a member in the run() of partitions.
+struct MemberOptions {
+    /// The size of this member's share, relative to the other members. It must be at least 1.
+    std::uint32_t capacity = 1;
+    /// Whether each member's share must be within one item of its exact proportion. The default
+    /// division is only proportional on average, but moves fewer items. The option has no effect
+    /// unless every member has it and lists the same items.
+    bool even = false;
+    /// Whether SIGTERM and SIGINT stop the run.
+    bool stop_on_signals = false;
+};
+
+namespace detail {
+
+/// Runs the work for each item, and carries its errors and exceptions across
+/// pinfold_partitioner_run.
+template <class Mode, class Work>
+class Owning {
+    static_assert(std::is_invocable_v<const Work&, const std::string&, const BasicTerm<Mode>&>,
+                  "the work must accept (const std::string&, const Term&), and must not be a "
+                  "mutable lambda, because several threads call it at once");
+
+public:
+    explicit Owning(const Work& work) : work_(work) {}
+
+    Result<void> run(pinfold_client_t* client, const Text& path, const Text& id, const Texts& items,
+                     const MemberOptions& from) {
+        // The C struct would take 0 for the default.
+        if (from.capacity == 0)
+            return Error(PINFOLD_ERR_INVALID_ARGUMENT, "capacity is 0, but must be at least 1");
+        pinfold_member_options_t options{};
+        options.size = sizeof options;
+        options.capacity = from.capacity;
+        options.even = from.even;
+        options.stop_on_signals = from.stop_on_signals;
+
+        const auto status = pinfold_partitioner_run(client, path.c_str(), id.c_str(), items.data(),
+                                                    items.size(), own, this, &options);
+        if (status == PINFOLD_OK) return {};
+        if (status == PINFOLD_ERR_INVALID_CALLBACK && exception_)
+            std::rethrow_exception(exception_);
+        return first_error(status);
+    }
+
+private:
+    static pinfold_status_t own(void* data, const char* name, const pinfold_term_t* term) noexcept {
+        Owning& self = *static_cast<Owning*>(data);
+        const std::string item(name);
+        const BasicTerm<Mode> held(*term);
+        const WorkOutcome outcome = call_work(self.work_, item, held);
+
+        const std::lock_guard<std::mutex> locked(self.mutex_);
+        if (!self.exception_) self.exception_ = outcome.exception;
+        if (!outcome.result) self.errors_.insert_or_assign(item, outcome.result.error());
+        return outcome.result.status();
+    }
+
+    /// Returns the error that has ended the run. Only the library knows which errors have merely
+    /// ended an ownership, so we take the item from its message.
+    Error first_error(pinfold_status_t status) const {
+        const std::string message = text(pinfold_last_message());
+        for (const auto& [item, error] : errors_) {
+            const std::string prefix = "the work for the item \"" + item + "\" failed: ";
+            if (error.status() != status || message.rfind(prefix, 0) != 0) continue;
+            const std::string named = error.what();
+            const std::string reason = named.substr(named.find(' ') + 1);
+            return Error(status, prefix + reason, error.path(), error.outcome(), error.op_index(),
+                         error.cause());
+        }
+        return last_error(status);
+    }
+
+    const Work& work_;
+    std::mutex mutex_;
+    /// The first exception that is not an Error.
     std::exception_ptr exception_;
+    /// The latest error of each item.
+    std::map<std::string, Error> errors_;
 };
 
 /// Leader election among the clients that campaign at the same path.
@@ -3209,6 +3310,32 @@ public:
                                                             pinfold_group_watch_async,
                                                             this->target_.c_str(), listener.give());
     }
+};
+
+/// The items that the live members of a group divide among themselves.
+template <class Mode>
+class PartitionsCalls : public Caller<PartitionsCalls, Mode, Text> {
+public:
+    using Base = Caller<PartitionsCalls, Mode, Text>;
+    using Base::Base;
+    template <class T>
+    using Answer = typename Mode::template Answer<T>;
+    using Waiting = typename Mode::Waiting;
+
+    /// Joins the group as `id`, and calls `work(const std::string& item, const Term&)` once for
+    /// each ownership of one of `items`. Returns as pinfold_partitioner_run does.
+    ///
+    /// Each call has its own thread, so `work` must be callable as const. It returns nothing or a
+    /// `Result<void>`. An Error that a loss or an outage has caused only ends that ownership. Any
+    /// other exception stops the run, and the first one is rethrown after all work has ended.
+    template <class Work>
+    Answer<void> run(const Text& id, const Texts& items, const Work& work,
+                     const MemberOptions& options = {}) const {
+        Owning<Mode, Work> owning(work);
+        return Mode::answer(owning.run(this->client_, this->target_, id, items, options));
+    }
+    /// Asks run() to stop, and returns immediately. See pinfold_partitioner_stop.
+    void stop() const { pinfold_partitioner_stop(this->client_, this->target_.c_str()); }
 };
 
 /// Recursive operations that create a path, or delete or copy a subtree.
@@ -4082,6 +4209,10 @@ public:
     GroupCalls<Mode> group(const Text& path) const {
         return {this->client_, path, this->mode_};
     }
+    /// The items that the live members of a group divide among themselves.
+    PartitionsCalls<Mode> partitions(const Text& path) const {
+        return {this->client_, path, this->mode_};
+    }
     /// Recursive operations that create a path, or delete or copy a subtree.
     TreeCalls<Mode> tree(const Text& path) const {
         return {this->client_, path, this->mode_};
@@ -4553,6 +4684,7 @@ using DoubleBarrier = detail::DoubleBarrierCalls<detail::Throwing>;
 using Barrier = detail::BarrierCalls<detail::Throwing>;
 using Counter = detail::CounterCalls<detail::Throwing>;
 using Group = detail::GroupCalls<detail::Throwing>;
+using Partitions = detail::PartitionsCalls<detail::Throwing>;
 using Tree = detail::TreeCalls<detail::Throwing>;
 using LockingQueue = detail::LockingQueueCalls<detail::Throwing>;
 using Queue = detail::QueueCalls<detail::Throwing>;
@@ -4588,6 +4720,7 @@ using DoubleBarrier = detail::DoubleBarrierCalls<detail::Returning>;
 using Barrier = detail::BarrierCalls<detail::Returning>;
 using Counter = detail::CounterCalls<detail::Returning>;
 using Group = detail::GroupCalls<detail::Returning>;
+using Partitions = detail::PartitionsCalls<detail::Returning>;
 using Tree = detail::TreeCalls<detail::Returning>;
 using LockingQueue = detail::LockingQueueCalls<detail::Returning>;
 using Queue = detail::QueueCalls<detail::Returning>;

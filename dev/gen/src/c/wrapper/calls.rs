@@ -156,6 +156,7 @@ const PATH_RECIPES: &[(&str, &str)] = &[
     ("barrier", "barrier"),
     ("counter", "counter"),
     ("group", "group"),
+    ("partitions", "partitions"),
     ("tree", "tree"),
     ("locking_queue", "locking_queue"),
     ("queue", "queue"),
@@ -209,19 +210,16 @@ pub(super) fn source() -> String {
         close_handle_class(&mut out, handle);
     }
     out.push_str(include_str!("../../../../../bindings/cpp/leader.hpp"));
+    out.push_str(include_str!("../../../../../bindings/cpp/partitions.hpp"));
     for (prefix, _) in PATH_RECIPES {
-        let own: Vec<&Operation> =
-            all_operations().filter(|operation| path_prefix(operation) == Some(*prefix)).collect();
-        let summary = own
-            .first()
-            .and_then(|operation| API.recipe(operation.name))
-            .map_or("", |found| found.0.doc);
-        open_class(&mut out, &format!("{}Calls", pascal(prefix)), summary, Target::Path);
-        for operation in &own {
+        open_class(&mut out, &format!("{}Calls", pascal(prefix)), summary(prefix), Target::Path);
+        for operation in path_operations(prefix) {
             method(&mut out, operation, method_name(operation.name), Target::Path);
         }
-        if *prefix == "election" {
-            out.push_str(ELECTION_METHODS);
+        match *prefix {
+            "election" => out.push_str(ELECTION_METHODS),
+            "partitions" => out.push_str(PARTITIONS_METHODS),
+            _ => {}
         }
         out.push_str("};\n\n");
     }
@@ -235,11 +233,7 @@ pub(super) fn source() -> String {
         }
     }
     for (prefix, accessor) in PATH_RECIPES {
-        let summary = all_operations().find(|operation| path_prefix(operation) == Some(*prefix));
-        let summary = summary
-            .and_then(|operation| API.recipe(operation.name))
-            .map_or("", |found| found.0.doc);
-        comment(&mut out, "    ", summary);
+        comment(&mut out, "    ", summary(prefix));
         let class = pascal(prefix);
         let _ = writeln!(
             out,
@@ -248,6 +242,20 @@ pub(super) fn source() -> String {
         );
     }
     out + "};\n\n}  // namespace detail\n"
+}
+
+/// Returns the operations of the entry of [`PATH_RECIPES`] with `prefix`.
+fn path_operations(prefix: &str) -> impl Iterator<Item = &'static Operation> {
+    all_operations().filter(move |operation| path_prefix(operation) == Some(prefix))
+}
+
+/// Returns the description of the entry of [`PATH_RECIPES`] with `prefix`.
+fn summary(prefix: &str) -> &'static str {
+    if prefix == "partitions" {
+        return "The items that the live members of a group divide among themselves.";
+    }
+    let recipe = path_operations(prefix).next().and_then(|first| API.recipe(first.name));
+    recipe.map_or("", |found| found.0.doc)
 }
 
 /// Returns the fault injection methods of the server class.
@@ -309,6 +317,24 @@ const ELECTION_METHODS: &str = "    \
     }
     /// Asks run() to stop, and returns immediately. See pinfold_election_stop.
     void stop() const { pinfold_election_stop(this->client_, this->target_.c_str()); }
+";
+
+/// The methods of the partitions at a path, none of which is in the API table.
+const PARTITIONS_METHODS: &str = "    \
+    /// Joins the group as `id`, and calls `work(const std::string& item, const Term&)` once for
+    /// each ownership of one of `items`. Returns as pinfold_partitioner_run does.
+    ///
+    /// Each call has its own thread, so `work` must be callable as const. It returns nothing or a
+    /// `Result<void>`. An Error that a loss or an outage has caused only ends that ownership. Any
+    /// other exception stops the run, and the first one is rethrown after all work has ended.
+    template <class Work>
+    Answer<void> run(const Text& id, const Texts& items, const Work& work,
+                     const MemberOptions& options = {}) const {
+        Owning<Mode, Work> owning(work);
+        return Mode::answer(owning.run(this->client_, this->target_, id, items, options));
+    }
+    /// Asks run() to stop, and returns immediately. See pinfold_partitioner_stop.
+    void stop() const { pinfold_partitioner_stop(this->client_, this->target_.c_str()); }
 ";
 
 /// The `using` declarations that the methods of every class rely on.
