@@ -1,9 +1,12 @@
 package pinfold
 
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.map
 import pinfold.internal.EventBroadcaster
 import pinfold.internal.LossListener
+import pinfold.internal.PartitionRun
 import pinfold.internal.Session
 import pinfold.internal.each
 import pinfold.internal.eventFlow
@@ -21,6 +24,7 @@ import pinfold.internal.value
 import pinfold.internal.values
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.atomic.AtomicLong
+import kotlin.coroutines.CoroutineContext
 import kotlin.time.Duration
 
 /** A change to the membership of a [Group]. */
@@ -150,6 +154,9 @@ public sealed interface PartitionEvent {
 /**
  * Divides a set of items among the live members of a group. Each item has at most one owner at a
  * time.
+ *
+ * Most programs should call [own]. The [events] of [start] suit one that handles all its items in a
+ * single loop.
  */
 public class Partitioner private constructor(
     private val session: Session,
@@ -226,6 +233,53 @@ public class Partitioner private constructor(
     public suspend fun close(): Unit = session.stop(broadcaster.stopOperation, handle)
 
     public companion object {
+        /**
+         * Joins the group at [path], and runs [block] in a child coroutine for each ownership of an
+         * item. Cancelling the caller cancels all blocks, waits for them, and leaves the group. The
+         * function returns normally only when the client is closed.
+         *
+         *     Partitioner.own(client, "/shards", name, items, even = true) { item, hold ->
+         *         while (isActive && hold.isHeld) {
+         *             val checkpoint = MultiOp.Set("/offsets/$item", process(item))
+         *             withContext(NonCancellable) { hold.write(listOf(checkpoint)) }
+         *         }
+         *     }
+         *
+         * A block is cancelled if its item is lost or assigned to another member. In the second
+         * case, [Hold.write] still stores the last step, and the item is released when the block
+         * has completed. Two blocks for one item never overlap.
+         *
+         * The item is released and claimed again if its block returns earlier, throws because the
+         * connection was lost, or a `withTimeout` in it elapses during an outage. Any other
+         * exception cancels all blocks, and the first one is thrown once the member has left. Its
+         * message, or a suppressed exception, names the item. A timeout is also logged.
+         *
+         * @param id The ID of this member. If another member has it, this one waits until that
+         *   member is gone.
+         * @param items The items to distribute. Each must be a valid znode name, and all members
+         *   must pass the same items.
+         * @param capacity The amount of work that this member can take, relative to the other
+         *   members. A member with capacity 0 receives no items.
+         * @param even Whether each member's share must be within one item of its exact proportion.
+         *   The default division is only proportional on average, but moves fewer items. The option
+         *   has no effect unless every member has it and lists the same items.
+         * @param context The coroutine context for the blocks. On [Dispatchers.IO], they do not
+         *   count towards its limit of threads.
+         * @throws SessionExpiredException if the session expires and the client does not have
+         *   [renewSession][ClientOptions.renewSession].
+         * @throws ClaimLostException if another client deletes this member's znode.
+         */
+        public suspend fun own(
+            client: Client,
+            path: String,
+            id: String,
+            items: List<String>,
+            capacity: Int = 1,
+            even: Boolean = false,
+            context: CoroutineContext = Dispatchers.IO,
+            block: suspend CoroutineScope.(item: String, hold: Hold) -> Unit,
+        ): Unit = PartitionRun(client.session, path, context, block).run(id, items, capacity, even)
+
         /**
          * Joins the group at [path] and starts acquiring this member's share of the items.
          *

@@ -141,7 +141,7 @@ internal suspend fun <T : Held> acquireWithin(
     return held
 }
 
-/** A lock, lease, leadership, group membership or queue item that this client holds. */
+/** A lock, lease, leadership, group membership, partition or queue item that this client holds. */
 public open class Hold internal constructor(
     session: Session,
     fields: HoldFields,

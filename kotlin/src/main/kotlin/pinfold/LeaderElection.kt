@@ -15,12 +15,12 @@ import pinfold.internal.electionLeader
 import pinfold.internal.electionNextTerm
 import pinfold.internal.electionObserve
 import pinfold.internal.electionTerms
+import pinfold.internal.endsTerm
 import pinfold.internal.eventFlow
 import pinfold.internal.stop
+import pinfold.internal.timeoutEndsTerm
+import pinfold.internal.warnOfTimeout
 import kotlin.time.Duration
-
-/** The code of [TimeoutException]. */
-private const val TIMEOUT_CODE = -1004
 
 /**
  * Elects one leader among the clients that campaign at the same path.
@@ -118,11 +118,7 @@ public class LeaderElection(
                     }
                 }
             } catch (timeout: TimeoutCancellationException) {
-                // `launch` takes this exception for a cancellation, and would end silently.
-                val message =
-                    "a timeout has ended terms(), so this candidate leaves the election at " +
-                        "$path: ${timeout.message}"
-                System.getLogger("pinfold").log(System.Logger.Level.WARNING, message)
+                warnOfTimeout("terms(), so this candidate leaves the election at $path", timeout)
                 throw timeout
             } finally {
                 withContext(NonCancellable) { session.stop(Terms.stopOperation, terms) }
@@ -182,13 +178,12 @@ public class Leadership internal constructor(
 ) : Hold(session, fields, loss) {
     override fun isEndedBy(failure: PinfoldException): Boolean =
         if (isRepeated && !loss.isEnding) {
-            session.native.endsTerm(handle, failure.code, failure.path)
+            endsTerm(failure)
         } else {
             super.isEndedBy(failure)
         }
 
-    override fun isEndedByTimeout(): Boolean =
-        isRepeated && !loss.isEnding && session.native.endsTerm(handle, TIMEOUT_CODE, null)
+    override fun isEndedByTimeout(): Boolean = isRepeated && !loss.isEnding && timeoutEndsTerm()
 
     /**
      * Resigns leadership. Once this function returns, the next candidate can become the leader. See

@@ -27,4 +27,8 @@ public sealed class PinfoldException(
      * `unreadable`. It is `null` for other errors.
      */
     public val taskCause: String? get() = failure.taskCause
+
+    /** Returns an exception of the same class with another [message], and this one as its cause. */
+    internal fun withMessage(message: String): Throwable =
+        exceptionOf(failure.copy(message = message)).initCause(this)
 }

@@ -48,13 +48,22 @@ internal class LossListener(
     @Volatile
     var isEnding: Boolean = false
 
+    /** Whether the blocks were told to end while this client still owns their partition. */
+    @Volatile
+    private var isRevoked = false
+
     val hasEnded: Boolean get() = reason.isCompleted
 
     override fun onEvent(
         handle: Long,
         event: RecipeEvent,
     ) {
+        // Work may take its time after a revocation, but not after the loss that can follow it.
+        if (isRevoked && event.kind == RecipeEventKind.PARTITION_LOST) {
+            guards.keys.forEach(::watchForOverrun)
+        }
         if (hasEnded) return
+        isRevoked = event.kind == RecipeEventKind.PARTITION_REVOKED
         val why = event.reason.ifEmpty { if (isEnding) null else "the hold has ended" }
         val notified = Notifier.end(reason) { complete(why) }
         cancelBlocks(why ?: return)
@@ -99,9 +108,13 @@ internal class LossListener(
     ) {
         for (guard in guards.keys.filter { it !in except }) {
             Notifier.end(guard) { completeExceptionally(claimLostException(why)) }
-            val later = CompletableFuture.delayedExecutor(OVERRUN_SECONDS, TimeUnit.SECONDS)
-            later.execute { guards[guard]?.let(::logOverrun) }
+            if (!isRevoked) watchForOverrun(guard)
         }
+    }
+
+    private fun watchForOverrun(guard: CompletableJob) {
+        val later = CompletableFuture.delayedExecutor(OVERRUN_SECONDS, TimeUnit.SECONDS)
+        later.execute { guards[guard]?.let(::logOverrun) }
     }
 
     private fun logOverrun(resource: Held) {

@@ -1,0 +1,29 @@
+// The rules for errors that an election's terms share with a partitioner's ownerships.
+
+package pinfold.internal
+
+import kotlinx.coroutines.TimeoutCancellationException
+import pinfold.Held
+import pinfold.PinfoldException
+
+/** The code of `TimeoutException`. */
+private const val TIMEOUT_CODE = -1004
+
+/** Returns `true` if a loss, an outage or a stop has caused the [failure] of this term's work. */
+internal fun Held.endsTerm(failure: PinfoldException): Boolean =
+    session.native.endsTerm(handle, failure.code, failure.path)
+
+/** Returns `true` if an outage has caused the `withTimeout` that has just failed the work. */
+internal fun Held.timeoutEndsTerm(): Boolean = session.native.endsTerm(handle, TIMEOUT_CODE, null)
+
+/**
+ * Logs that [timeout] has ended [what]. `launch` takes the exception for a cancellation, and would
+ * end silently.
+ */
+internal fun warnOfTimeout(
+    what: String,
+    timeout: TimeoutCancellationException,
+) {
+    val message = "a timeout has ended $what: ${timeout.message}"
+    System.getLogger("pinfold").log(System.Logger.Level.WARNING, message)
+}
