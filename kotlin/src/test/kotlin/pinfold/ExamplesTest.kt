@@ -16,6 +16,7 @@ class ExamplesTest {
         "03-leader-election, LeaderElectionKt",
         "04-task-queue, TaskQueueKt",
         "05-master-worker, MasterWorkerKt",
+        "06-partitions, PartitionsKt",
     )
     fun `an example prints the expected output`(
         example: String,
