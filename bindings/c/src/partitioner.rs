@@ -189,8 +189,8 @@ impl Run<'_> {
         threads.into_iter().for_each(join_thread);
     }
 
-    /// Starts the thread of one ownership, which drops `running` when it has finished. The run fails
-    /// if the thread cannot be started.
+    /// Starts the thread of one ownership, which drops `running` when it has finished. The run
+    /// fails if the thread cannot be started.
     fn spawn<'scope>(
         &'scope self,
         scope: &'scope Scope<'scope, '_>,

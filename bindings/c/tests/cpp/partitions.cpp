@@ -23,7 +23,7 @@ void revoked_work_writes_while_callbacks_are_blocked(pinfold::Client& one, pinfo
     const auto unblocked = unblock.get_future().share();
     one.async([unblocked](pinfold::Result<pinfold::Data>) { unblocked.wait(); }).get("/");
 
-    const auto start = [](pinfold::Client& client, std::uint32_t capacity, std::atomic<int>& owned) {
+    const auto start = [](pinfold::Client& client, unsigned capacity, std::atomic<int>& owned) {
         const auto work = [&owned](const std::string&, const Term& term) {
             owned++;
             EXPECT(term.wait_lost(30s) && !term.holds());
