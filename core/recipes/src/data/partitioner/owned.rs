@@ -115,12 +115,12 @@ impl OwnedItems {
                 self.events.push(PartitionEvent::Revoked { item: item.clone() });
                 return true;
             };
-            if is_planted(&entry.hold.client, Failpoint::ReleaseRunningItem) {
+            entry.hold.dismiss(REVOKED);
+            let is_in_use = run.busy.contains(item);
+            if !is_in_use || is_planted(&entry.hold.client, Failpoint::ReleaseRunningItem) {
                 tokio::spawn(release_shared_claim(entry.hold.clone()));
             }
-            entry.hold.dismiss(REVOKED);
-            // Dropping an item that no work uses releases it.
-            run.busy.contains(item)
+            is_in_use
         });
     }
 

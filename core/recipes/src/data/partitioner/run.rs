@@ -293,7 +293,8 @@ impl Ownership {
         drop(hold);
         let is_revoked = finished.as_ref().is_some_and(|entry| entry.is_revoked);
         if let Some(entry) = finished {
-            while_connected(&client, release_shared_claim(entry.hold)).await;
+            // The release must continue in an outage, even if the work has kept a reference.
+            while_connected(&client, tokio::spawn(release_shared_claim(entry.hold))).await;
         }
 
         tokio::spawn(async move {

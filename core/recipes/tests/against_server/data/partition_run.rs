@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use pinfold_client::{Client, Error, ErrorCode, MultiOp};
+use pinfold_client::{Client, Error, ErrorCode, MultiOp, SessionState};
 use pinfold_recipes::{Group, Hold, Partitioner};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::fixture::{Fixture, children};
+use crate::fixture::{Fixture, children, connect_with_long_session};
 
 /// A call of the work, which returns when the test sends its result.
 struct Call {
@@ -101,6 +101,23 @@ async fn error_stops_all_items_and_names_its_own() {
     assert!(error.is(ErrorCode::BadVersion));
     assert!(error.message().contains(&format!("item {:?}", failing.item)), "{error}");
     assert!(children(&client, &format!("{path}/members")).await.is_empty());
+}
+
+#[tokio::test]
+async fn item_is_released_after_an_outage_although_its_hold_is_still_referenced() {
+    let fixture = Fixture::start();
+    let relay = fixture.proxy();
+    let client = connect_with_long_session(relay.address()).await;
+    let mut consumer = Consumer::start(&client, &fixture.root("run"), "a", 1).await;
+    let Call { hold, result, .. } = consumer.call().await;
+
+    relay.close();
+    client.states().wait_for(|state| *state != SessionState::Connected).await.unwrap();
+    result.send(Err(Error::protocol(ErrorCode::ConnectionLoss))).unwrap();
+    hold.lost().await;
+
+    relay.open();
+    assert!(consumer.call().await.hold.token() > hold.token());
 }
 
 #[tokio::test]
