@@ -251,6 +251,14 @@ impl Config {
     /// `secureClientPort`. An address that the program has chosen takes precedence.
     fn apply_own_secure_address(&mut self, id: NodeId) -> Result<(), ServerError> {
         let Some(secure) = self.ensemble.secure_address(id) else { return Ok(()) };
+        if self.listen_source == ListenSource::Chosen && self.tls.key_store.location.is_none() {
+            // Earlier releases started in this case, because they ignored the line's addresses.
+            tracing::error!(
+                "the secure client address {secure} in the server.{id} line is ignored, because \
+                 ssl.keyStore.location is not set"
+            );
+            return Ok(());
+        }
         if self.listen_source == ListenSource::Unsaid {
             // The default plaintext port only opens if no client port is configured at all.
             self.listen.clear();
@@ -369,5 +377,9 @@ mod tests {
         assert!(error.contains("secureClientPort conflicts with 0.0.0.0:4"), "{error}");
         config.tls.listen = Some("127.0.0.1:0".to_owned());
         assert_eq!(apply(config.clone()).unwrap().1, config.tls.listen);
+
+        let mut without_key_store = parse("server.3=h:1:2;h:3;h:4");
+        without_key_store.listen_on("h:5");
+        assert_eq!(apply(without_key_store).unwrap(), ("h:5".to_owned(), None));
     }
 }
