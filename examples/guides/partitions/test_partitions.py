@@ -86,7 +86,7 @@ def fleet() -> Iterator[Fleet]:
 
 
 def test_items_move_when_a_consumer_stops(fleet: Fleet) -> None:
-    programs = ["consumer.c", "consumer.mjs", "consumer.py"]
+    programs = ["async_consumer.py", "consumer.c", "consumer.mjs", "consumer.py"]
     for program in programs:
         fleet.start(program)
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from .._client.coroutines import cannot_await
 from .._native import MultiOp, Op
-from .._vocabulary import ClosedError, RecipeEvent, RecipeEventKind
+from .._vocabulary import ClosedError, ForkedError, RecipeEvent, RecipeEventKind
 from ..errors import Error
 from .election import Term
 from .held import Acquisition
@@ -80,7 +80,7 @@ class PartitionRun:
     def stop(self) -> None:
         """Notifies the work of all items, without waiting. A signal handler can call this."""
         self.is_stopped = True
-        with suppress(ClosedError):
+        with suppress(ClosedError, ForkedError):
             op = Op.recipe("partitioner_stop", self._recipe)
             self._client._router.submit(op, lambda *_: None)
 

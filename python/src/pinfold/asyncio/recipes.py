@@ -528,7 +528,8 @@ class Partitioner(_RecipeStream, _recipes.Partitioner):
 
         ``work`` is cancelled when its item is revoked or lost, and must also check ``hold.held``
         before each step. A revoked item accepts ``hold.write`` until ``work`` has ended, and is
-        only then released. Cancelling this call stops the run like :meth:`stop`.
+        only then released. Cancelling this call stops the run like :meth:`stop`. After a second
+        cancellation, the run ends in the background.
 
         If ``work`` returns earlier, or raises because of an outage, its item is released and
         claimed again. Two calls for one item never overlap. Any other error stops the run like
