@@ -1,4 +1,4 @@
-//! Support for the snapshot and transaction log formats of Apache ZooKeeper 3.4 to 3.9.
+//! Support for the snapshot and transaction log formats of Apache ZooKeeper 3.4 to 3.10.
 //!
 //! The caller is responsible for opening and decompressing the files. To import data, load a
 //! snapshot into a [`History`], apply the transactions that follow it, and convert the result into

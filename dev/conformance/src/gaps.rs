@@ -58,10 +58,14 @@ pub(crate) fn recipe_tests(version: &str) -> impl Iterator<Item = (&'static str,
 }
 
 fn affecting(gaps: &[Gap], version: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let mut numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
-    let release = numbers.next().zip(numbers.next());
-    let gaps = gaps.iter().filter(move |(_, since, _)| release.is_some_and(|own| own < *since));
+    let gaps = gaps.iter().filter(move |(_, since, _)| is_before(version, *since));
     gaps.map(|(name, _, reason)| (*name, *reason))
+}
+
+/// Returns `true` if `version` (such as `3.4.14`) is older than the `(major, minor)` release.
+pub(crate) fn is_before(version: &str, release: (u32, u32)) -> bool {
+    let mut numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
+    numbers.next().zip(numbers.next()).is_some_and(|own| own < release)
 }
 
 #[cfg(test)]

@@ -30,14 +30,14 @@ use std::time::Duration;
 /// The number of checks that run concurrently.
 const THREADS: usize = 8;
 
-/// The checks that Apache ZooKeeper 3.9.5 fails. Each entry holds the check's title and the reason
-/// why Pinfold deliberately behaves differently.
+/// The checks that Apache ZooKeeper fails. Each entry holds the check's title and the reason why
+/// Pinfold deliberately behaves differently.
 const DIFFERENCES: &[(&str, &str)] = &[
     (
         "the opcode and flags of a create must agree",
         "a mistake must not create the wrong znode type",
     ),
-    ("clients cannot call deleteContainer", "ZooKeeper checks neither the ACL nor the session"),
+    ("clients cannot call deleteContainer", "ZooKeeper closes the connection without a reply"),
     (
         "a wrong password does not disconnect the session",
         "ZooKeeper disconnects before it checks the password, and session IDs are guessable",

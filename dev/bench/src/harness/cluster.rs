@@ -48,8 +48,7 @@ impl Programs {
     /// Builds this workspace's programs and fetches the `wanted` third-party servers.
     pub(super) fn prepare(quick: bool, wanted: &[Kind]) -> Result<Programs> {
         let jars = || {
-            zookeeper::unavailable_reason()
-                .map_or_else(zookeeper::newest_jars, |why| Err(anyhow!(why)))
+            zookeeper::unavailable_reason().map_or_else(zookeeper::jars, |why| Err(anyhow!(why)))
         };
         let own = if quick {
             workspace::build().and_then(|()| workspace::debug_dir())?
@@ -74,7 +73,7 @@ impl Programs {
     /// Returns the name and version of a third-party server, or `None` for Pinfold.
     pub(super) fn version(&self, kind: Kind) -> Option<String> {
         let version = match kind {
-            Kind::ZooKeeper => zookeeper::NEWEST,
+            Kind::ZooKeeper => zookeeper::VERSION,
             Kind::Etcd => &self.etcd.as_ref()?.version,
             Kind::Pinfold => return None,
         };

@@ -11,29 +11,39 @@ use std::collections::BTreeMap;
 use std::{fs, thread};
 use xtask::build::maven::{self, Jar};
 use xtask::build::server::ServerArgs;
-use xtask::build::workspace;
+use xtask::build::{workspace, zookeeper};
 use xtask::step::{self, Steps};
 
 const DIR: &str = "dev/conformance/configurations";
 
 /// The samples for `--quick`, chosen to be as different from each other as possible.
-const QUICK: &[&str] = &["bitnami-auth", "bookkeeper", "docker-compose", "druid", "hbase", "nixos"];
+const QUICK: &[&str] = &[
+    "bitnami-auth",
+    "bookkeeper",
+    "docker-compose",
+    "druid",
+    "hbase",
+    "nixos",
+    "zookeeper-secure",
+];
 
 /// The jars of ZooKeeper's full distribution. We need them because some samples enable the
 /// Prometheus metrics provider. The provider's version is 3.9.4, because Maven Central does not
-/// have 3.9.5.
+/// have it for the reference release.
 const JARS: &[Jar] = &[
-    ("org.apache.zookeeper", "zookeeper", "3.9.5"),
+    ("org.apache.zookeeper", "zookeeper", zookeeper::VERSION),
     ("org.apache.zookeeper", "zookeeper-prometheus-metrics", "3.9.4"),
     ("org.eclipse.jetty", "jetty-servlet", "9.4.58.v20250814"),
     ("com.fasterxml.jackson.core", "jackson-databind", "2.15.2"),
     ("io.dropwizard.metrics", "metrics-core", "4.1.12.1"),
     ("org.xerial.snappy", "snappy-java", "1.1.10.5"),
     ("org.slf4j", "slf4j-simple", "2.0.13"),
+    zookeeper::NETTY[0],
+    zookeeper::NETTY[1],
 ];
 
-/// Start Pinfold and Apache ZooKeeper 3.9.5 on published zoo.cfg files, and compare the settings
-/// that they report
+/// Start Pinfold and Apache ZooKeeper on published zoo.cfg files, and compare the settings that
+/// they report
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Test only the sample with this name
@@ -64,7 +74,8 @@ pub(crate) fn run(args: Args) -> Result<()> {
         fs::read_to_string(dir.join("accepted.txt")).context("cannot read accepted.txt")?;
     let accepted = AcceptedDifference::parse_all(&accepted).context("invalid accepted.txt")?;
     let pinfold = ServerProgram::Pinfold(args.server.program()?);
-    let zookeeper = ServerProgram::ZooKeeper(maven::jars("zookeeper-3.9.5-whole", JARS)?);
+    let jars = maven::jars(&format!("zookeeper-{}-whole", zookeeper::VERSION), JARS)?;
+    let zookeeper = ServerProgram::ZooKeeper(jars);
     let mismatches = run_samples(&samples, &accepted, &zookeeper, &pinfold)?;
     if args.json {
         println!("{}", serde_json::to_string(&mismatches)?)

@@ -26,7 +26,7 @@ const SHRINK_BUDGET: usize = 400;
 /// The directory of regression programs. Each of these programs once made the servers diverge.
 const PROGRAMS: &str = "dev/conformance/programs";
 
-/// Run random programs on Pinfold and Apache ZooKeeper 3.9.5, and compare every reply
+/// Run random programs on Pinfold and Apache ZooKeeper, and compare every reply
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Generate programs from one seed, or from the range A..B, which excludes B

@@ -3,6 +3,7 @@
 mod kafka;
 
 use crate::commands::released::tree;
+use crate::gaps;
 use crate::servers::{can_run_zookeeper, releases_or_default, temp_dir};
 use anyhow::{Context, Result, bail, ensure};
 use pinfold_client::{Acl, Client, CreateMode, ErrorCode, MultiOp, Options, Perms};
@@ -36,7 +37,7 @@ const WRITERS: usize = 8;
 /// The average number of rounds that a writer completes before the server is killed.
 const ROUNDS_PER_WRITER: u64 = 500;
 /// The first release that stores digests of the tree.
-const FIRST_RELEASE_WITH_DIGESTS: &str = "3.6";
+const FIRST_RELEASE_WITH_DIGESTS: (u32, u32) = (3, 6);
 
 pub(crate) fn run(args: Args) -> Result<()> {
     if !can_run_zookeeper("the migration test") {
@@ -63,7 +64,7 @@ async fn round_trip(version: &str) -> Result<String> {
     let source_dir = source.folder.path().join("data");
     let pinfold_dir = source.folder.path().join("pinfold");
     let imported = convert("import", &source_dir, &pinfold_dir)?;
-    if imported["digest"].is_string() != (version >= FIRST_RELEASE_WITH_DIGESTS) {
+    if imported["digest"].is_string() == gaps::is_before(version, FIRST_RELEASE_WITH_DIGESTS) {
         bail!("the import must verify a digest exactly if the release stores one: {imported}");
     }
     // To obtain the expected tree, start the same ZooKeeper release on a copy of the data directory

@@ -13,6 +13,7 @@ const PORT_SETTINGS: &[&str] = &[
     "observerMasterPort",
     "admin.serverPort",
     "metricsProvider.httpPort",
+    "metricsProvider.httpsPort",
 ];
 /// Settings whose values are paths. Settings that end with `.location` are handled separately.
 const PATH_SETTINGS: &[&str] = &["dataDir", "dataLogDir", "dynamicConfigFile"];
@@ -130,7 +131,7 @@ impl Instance {
         } else if let Some(server) = sample::server_id(line) {
             // Java escapes colons when it writes a properties file.
             let local = ports.rewrite_addresses(server, &value.replace("\\:", ":"));
-            let client = local.split_once(';').and_then(|(_, client)| client.rsplit(':').next());
+            let client = local.split(';').nth(1).and_then(|client| client.rsplit(':').next());
             if let (true, Some(port)) = (server == self.id, client) {
                 self.address = format!("127.0.0.1:{port}");
             }

@@ -6,6 +6,7 @@ use pinfold_proto::OpCode;
 use pinfold_testkit::ServerProcess;
 use pinfold_testkit::wire::{self, ConnectionError, Session};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -142,6 +143,11 @@ impl ServerProgram {
                 command.env("SERVER_JVMFLAGS", flags).args(["serve", "--config"]);
             }
             ServerProgram::ZooKeeper(jars) => {
+                // Our version of the Prometheus provider has no HTTPS, and would listen on port
+                // 7000 instead. A sample's own `httpPort` overrides this line.
+                let config = fs::read_to_string(instance.config_path())?;
+                fs::write(instance.config_path(), format!("metricsProvider.httpPort=0\n{config}"))?;
+
                 command = pinfold_testkit::process::java();
                 command.args(["-Xmx256m", "-cp"]).arg(jars.join("*"));
                 command.arg(NO_ADMIN_SERVER).args(&instance.jvm_flags);

@@ -346,11 +346,6 @@ impl<'a> Execution<'a> {
 
     fn word(&mut self, word: &str) -> Vec<String> {
         match wire::ask(self.address, word, REPLY_TIMEOUT) {
-            // The two servers count connections in `wchs` differently (see docs/compatibility.md).
-            Ok(text) if word == "wchs" => {
-                let watching = text.split_once(" watching").map_or("", |(_, rest)| rest);
-                vec![format!("{word}: {watching}")]
-            }
             Ok(text) => vec![format!("{word}: {}", self.normalizer().path(&text))],
             Err(error) => vec![format!("{word}: {error}")],
         }

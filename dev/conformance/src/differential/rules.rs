@@ -6,7 +6,7 @@
 //! how often each rule applied.
 //!
 //! Differences that a rewrite cannot express are removed from the trace instead. These are the
-//! order of children, the order of a session's ephemeral znodes and the connection count in `wchs`.
+//! order of children and the order of a session's ephemeral znodes.
 
 use std::collections::BTreeMap;
 

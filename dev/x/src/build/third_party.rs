@@ -39,7 +39,7 @@ pub fn zookeeper_mt_program(source: &Path) -> Result<PathBuf> {
 
 /// Returns a directory with the jars of Apache Curator and its dependencies.
 fn curator() -> Result<PathBuf> {
-    let mut jars = zookeeper::JARS.to_vec();
+    let mut jars = zookeeper::release_jars(zookeeper::VERSION)?;
     jars.push(("org.apache.curator", "curator-recipes", "5.9.0"));
     maven::jars("curator-5.9.0", &jars)
 }

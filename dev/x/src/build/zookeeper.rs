@@ -22,13 +22,13 @@ pub struct Args {
 }
 
 /// The Apache ZooKeeper release that Pinfold's server is compared with.
-pub const VERSION: &str = "3.9.5";
+pub const VERSION: &str = "3.10.0";
 
-/// The newest release of the 3.9 line, which the benchmarks run.
-pub const NEWEST: &str = "3.9.7";
-
-/// The jars that the server and the command-line shell of release [`VERSION`] need.
-pub const JARS: &[Jar] = &release_jars(VERSION, "2.0.13");
+/// The jars that TLS needs. ZooKeeper depends on them itself before 3.10.
+pub const NETTY: [Jar; 2] = [
+    ("io.netty", "netty-handler", "4.1.138.Final"),
+    ("io.netty", "netty-transport-classes-epoll", "4.1.138.Final"),
+];
 
 /// The ZooKeeper releases that we test the clients against, oldest first. Each release is paired
 /// with its version of SLF4J.
@@ -38,17 +38,25 @@ const RELEASES: &[(&str, &str)] = &[
     ("3.6.4", "1.7.36"),
     ("3.7.2", "1.7.35"),
     ("3.8.6", "2.0.13"),
+    ("3.9.7", "2.0.13"),
     (VERSION, "2.0.13"),
 ];
 
-const fn release_jars(version: &'static str, slf4j: &'static str) -> [Jar; 5] {
-    [
+/// Returns the jars that the server and the command-line shell of the given release need.
+pub(crate) fn release_jars(version: &str) -> Result<Vec<Jar>> {
+    let release = RELEASES.iter().find(|(known, _)| *known == version);
+    let &(version, slf4j) = release.with_context(|| format!("unknown release {version}"))?;
+    let mut jars = vec![
         ("org.apache.zookeeper", "zookeeper", version),
         ("io.dropwizard.metrics", "metrics-core", "4.1.12.1"),
         ("org.xerial.snappy", "snappy-java", "1.1.10.5"),
         ("commons-cli", "commons-cli", "1.5.0"),
         ("org.slf4j", "slf4j-nop", slf4j),
-    ]
+    ];
+    if version == VERSION {
+        jars.extend(NETTY);
+    }
+    Ok(jars)
 }
 
 fn versions() -> impl Iterator<Item = &'static str> {
@@ -119,14 +127,7 @@ pub fn jars() -> Result<PathBuf> {
     jars_for(VERSION)
 }
 
-/// Returns the directory with the jars of release [`NEWEST`], downloading them on first use.
-pub fn newest_jars() -> Result<PathBuf> {
-    maven::jars(&format!("zookeeper-{NEWEST}"), &release_jars(NEWEST, "2.0.13"))
-}
-
 /// Returns the directory with the jars of the given release, downloading them on first use.
 pub fn jars_for(version: &str) -> Result<PathBuf> {
-    let release = RELEASES.iter().find(|(known, _)| *known == version);
-    let (version, slf4j) = release.with_context(|| format!("unknown release {version}"))?;
-    maven::jars(&format!("zookeeper-{version}"), &release_jars(version, slf4j))
+    maven::jars(&format!("zookeeper-{version}"), &release_jars(version)?)
 }

@@ -106,7 +106,7 @@ const CROSS_LANGUAGE_LANE: &[Part] = &[
     Part::new("older", "Test the client on older Apache ZooKeeper releases")
         .runs("conformance")
         .options(
-            "--languages rust --quick --zookeeper 3.4.14,3.5.10,3.6.4,3.8.6",
+            "--languages rust --quick --zookeeper 3.4.14,3.5.10,3.6.4,3.8.6,3.9.7",
             "--zookeeper all",
         ),
     Part::new("demo", "Run masters and workers in four languages and kill some of them")
@@ -143,7 +143,7 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("cpp", "Test the C++ wrapper and examples").runs("build capi --test --language cpp"),
     Part::new("migration", "Move the data of a killed Apache ZooKeeper to Pinfold and back")
         .runs("conformance migration")
-        .options("--zookeeper 3.4.14,3.9.5 --kafka", "--zookeeper all --kafka"),
+        .options("--zookeeper 3.4.14,3.10.0 --kafka", "--zookeeper all --kafka"),
     Part::new("console", "Test the web console in Chromium").runs("part console"),
     Part::new("harnesses", "Run the tests of the harnesses and the seed inputs of the fuzzers")
         .runs("part rust --harnesses")

@@ -30,7 +30,7 @@ const RANDOM_DEVICE: &str = "/dev/urandom";
 
 /// The ZooKeeper and Pinfold directories of a conversion.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Data of a stopped Apache ZooKeeper server (3.4 to 3.9)")]
+#[command(next_help_heading = "Data of a stopped Apache ZooKeeper server (3.4 to 3.10)")]
 pub(crate) struct Transfer {
     /// Converts a whole data directory instead of a subtree. Names the ZooKeeper dataDir that
     /// `import` reads or `export` writes.

@@ -46,7 +46,7 @@ pub(super) fn run(
          serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n\
          ssl.keyStore.location={0}/server.jks\nssl.keyStore.password=pinfold\n\
          ssl.trustStore.location={0}/trust.p12\nssl.trustStore.password=pinfold\n\
-         ssl.clientAuth=want\nsuperUser=root\nmaxSessionTimeout=600000\n\
+         ssl.clientAuth=want\nsuperUser=root\nmaxSessionTimeout=600000\nfips-mode=false\n\
          authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n",
         stores.display()
     );

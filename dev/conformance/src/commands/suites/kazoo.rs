@@ -45,6 +45,9 @@ pub(super) fn start(server: Server, args: &Args) -> Result<Run> {
         let mut path = OsString::from(pytest::support_dir());
         path.extend([":".into(), std::env::var_os("PATH").unwrap_or_default()]);
         command.env("PATH", path).env("PINFOLD", workspace::server_binary()?);
+    } else {
+        // The SASL tests use DIGEST-MD5, which ZooKeeper disables in its default FIPS mode.
+        command.env("JDK_JAVA_OPTIONS", "-Dzookeeper.fips-mode=false");
     }
     let jars =
         if zookeeper::unavailable_reason().is_none() { zookeeper::jars()? } else { PathBuf::new() };
