@@ -129,6 +129,47 @@ fn restored_v1(context: &Context) -> Outcome {
     ensure_eq("the events before the reply", client.events(), [(CHANGED, path)])
 }
 
+fn restored_with_acl(context: &Context) -> Outcome {
+    let (mut owner, mut other) = (context.connect()?, context.connect()?);
+    owner.login("me:pw")?;
+    let at = |rest: &str| context.path(rest);
+    for name in ["/set", "/list", "/gone"] {
+        owner.create_with_acl(&at(name), Acl::creator_all())?;
+    }
+    let last_seen = owner.stat(&at("/gone"))?.czxid;
+    owner.set(&at("/set"), "")?;
+    owner.create(&at("/list/c"), "")?;
+    owner.create_with_acl(&at("/new"), Acl::creator_all())?;
+    owner.delete(&at("/gone"))?;
+
+    let request = SetWatches {
+        relative_zxid: last_seen,
+        data: vec![at("/set"), at("/gone")],
+        exist: vec![at("/new")],
+        child: vec![at("/list")],
+    };
+    other.expect(OpCode::SetWatches, &request, ErrorCode::Ok)?;
+    // A deleted znode has no ACL any more.
+    ensure_eq("the events without READ", other.all_events()?, [(DELETED, at("/gone"))])?;
+
+    // The hidden events have consumed their watches, as they do on a connected client.
+    other.login("me:pw")?;
+    owner.set(&at("/set"), "")?;
+    owner.create(&at("/list/d"), "")?;
+    ensure_eq("the events of later changes", other.all_events()?, [])?;
+
+    other.expect(OpCode::SetWatches, &request, ErrorCode::Ok)?;
+    let mut missed = other.all_events()?;
+    missed.sort();
+    let expected = [
+        (CREATED, at("/new")),
+        (DELETED, at("/gone")),
+        (CHANGED, at("/set")),
+        (CHILDREN, at("/list")),
+    ];
+    ensure_eq("the events with READ", missed, expected)
+}
+
 fn expect_watch(
     client: &mut Client,
     op: OpCode,
@@ -290,6 +331,7 @@ pub(super) const CHECKS: &[Check] = &[
     check("53", "a recursive watch reports descendants, but not child events", recursive),
     check("53", "a recursive watch works on the root", recursive_on_root),
     check("54", "a client without READ receives no events", filtered),
+    check("54", "setWatches sends no missed events to a client without READ", restored_with_acl),
     check("55", "watches are removed with their connection", other_connection),
     check("A5", "failed writes and setACL fire no events", failures),
 ];
