@@ -111,25 +111,32 @@ fn try_create(instance: &Instance) -> Result<String, ConnectionError> {
     Ok(format!("{code}, session of {} ms", session.granted.timeout_ms))
 }
 
-/// Waits until every server is serving. If a server exits, the error is the last line of its log.
+/// Waits until every server is serving under the same leader. If a server exits, the error is the
+/// last line of its log.
 fn wait_until_serving(processes: &mut [ServerProcess], instances: &[Instance]) -> Result<()> {
     let deadline = Instant::now() + START_TIMEOUT;
-    for awaited in instances {
-        while !ask(awaited, "srvr").contains("\nMode: ") {
-            for (process, instance) in processes.iter_mut().zip(instances) {
-                if process.try_wait()?.is_some() {
-                    let log = process.log();
-                    let last_line = log.lines().rfind(|line| !line.trim().is_empty());
-                    bail!(instance.restore_original(last_line.unwrap_or_default()));
-                }
-            }
-            if Instant::now() > deadline {
-                bail!("server {} did not start serving within {START_TIMEOUT:?}", awaited.id);
-            }
-            std::thread::sleep(Duration::from_millis(20));
+    loop {
+        // ZooKeeper holds a second election if the first leader's `server.N` lines differ from
+        // those of the others. The first leader still reports its role for a moment afterwards.
+        let replies: Vec<String> = instances.iter().map(|instance| ask(instance, "srvr")).collect();
+        let count = |text: &str| replies.iter().filter(|reply| reply.contains(text)).count();
+        let (serving, leaders) = (count("\nMode: "), count("\nMode: leader"));
+        if serving == instances.len() && leaders <= 1 {
+            return Ok(());
         }
+
+        for (process, instance) in processes.iter_mut().zip(instances) {
+            if process.try_wait()?.is_some() {
+                let log = process.log();
+                let last_line = log.lines().rfind(|line| !line.trim().is_empty());
+                bail!(instance.restore_original(last_line.unwrap_or_default()));
+            }
+        }
+        if Instant::now() > deadline {
+            bail!("after {START_TIMEOUT:?}, {serving} servers are serving and {leaders} lead");
+        }
+        std::thread::sleep(Duration::from_millis(20));
     }
-    Ok(())
 }
 
 impl ServerProgram {
@@ -150,6 +157,9 @@ impl ServerProgram {
 
                 command = pinfold_testkit::process::java();
                 command.args(["-Xmx256m", "-cp"]).arg(jars.join("*"));
+                // Java reaches a peer at 0.0.0.0 under this machine's name, which the generated
+                // certificate lacks.
+                command.arg("-Dzookeeper.ssl.quorum.hostnameVerification=false");
                 command.arg(NO_ADMIN_SERVER).args(&instance.jvm_flags);
                 command.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");
             }
