@@ -20,6 +20,7 @@ mod owned;
 pub(crate) mod run;
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
 
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
@@ -95,7 +96,8 @@ pub enum PartitionEvent {
 #[derive(Debug)]
 #[must_use = "dropping the partitioner releases its items"]
 pub struct Partitioner {
-    caller: Client,
+    /// The application's client. Unlike a client, a partitioner has always been unwind safe.
+    caller: AssertUnwindSafe<Client>,
     /// The token of the last gain that the application has read, by item. That is also the highest
     /// token, unless the servers have lost their data.
     received_tokens: Mutex<BTreeMap<String, i64>>,
@@ -156,6 +158,7 @@ impl PartitionerBuilder {
         let (released, inbox) = mpsc::unbounded_channel();
         let (stop, stopped) = watch::channel(false);
         let task = Some(tokio::spawn(partition_loop.run(membership, inbox, stopped)));
+        let caller = AssertUnwindSafe(caller);
         Ok(Partitioner { caller, received_tokens: Mutex::default(), owned, released, stop, task })
     }
 }
