@@ -191,5 +191,6 @@ def test_member_joins_again_after_an_expiry(
     assert stat
     pinfold_server.expire_session(stat.ephemeral_owner)
 
-    wait_until(lambda: len(program.lines()) >= 3)
-    assert program.lines() == ["web-1 joined", "web-1 left", "web-1 joined"]
+    # The watch shares the expired session, so it may see only the new member that replaces the old.
+    wait_until(lambda: program.lines().count("web-1 joined") == 2)
+    assert program.lines()[1:-1] in ([], ["web-1 left"])
