@@ -2,10 +2,12 @@
 //! znodes.
 
 use std::pin::Pin;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::Error;
+use futures::future::{BoxFuture, FutureExt, Shared};
+use pinfold_client::{Client, Error};
 use pinfold_recipes::{
     Group, Hold, LeaderElection, Lock, Membership, NodeEvent, NodeMode, PersistentNode,
     ReadWriteLock, Semaphore,
@@ -117,13 +119,49 @@ impl Held {
 
 type Acquiring = Pin<Box<dyn Future<Output = Result<Option<Held>, Error>> + Send>>;
 
+/// The close of the last persistent node whose start a user has cancelled. The user must not start
+/// another node at that path until it has finished.
+type Closing = Arc<Mutex<Option<Shared<BoxFuture<'static, ()>>>>>;
+
+/// A persistent node that has no znode yet. Dropping it begins its close.
+struct StartingNode(Option<PersistentNode>, Closing);
+
+impl Drop for StartingNode {
+    fn drop(&mut self) {
+        if let Some(node) = self.0.take() {
+            let close = node.close().map(drop).boxed().shared();
+            close.clone().now_or_never();
+            *self.1.lock().expect("no holder panics") = Some(close);
+        }
+    }
+}
+
+/// Starts a persistent node after its predecessor has closed, and waits until its znode exists.
+async fn keep_node(
+    client: &Client,
+    path: &str,
+    data: Bytes,
+    closing: Closing,
+) -> Result<Option<Held>, Error> {
+    let previous = closing.lock().expect("no holder panics").clone();
+    if let Some(close) = previous {
+        close.await;
+    }
+
+    let node = PersistentNode::start(client, path, data, NodeMode::Ephemeral)?;
+    let mut starting = StartingNode(None, closing);
+    starting.0.insert(node).kept().await?;
+    Ok(starting.0.take().map(Held::Node))
+}
+
 /// Repeatedly acquires, holds and releases a random resource.
 pub(super) async fn contend((mut user, mut random): (User, Random)) {
     let resources = [RESOURCES, &[Resource::Node(user.index()); 3]].concat();
+    let closing = Closing::default();
     while user.phase.is_busy() {
         let resource = *random.pick(&resources);
         let max_wait = Duration::from_millis(200 + random.below(6000));
-        let acquiring = user.acquiring(resource, &mut random);
+        let acquiring = user.acquiring(resource, closing.clone(), &mut random);
         if matches!(resource, Resource::Name(_) | Resource::Node(_)) && random.one_in(2) {
             user.reset_connection_after(Duration::from_millis(random.below(CREATE_MS)));
         }
@@ -159,7 +197,7 @@ pub(super) async fn contend((mut user, mut random): (User, Random)) {
     let _waiting = Waiting::begin(&user.recorder, "a lock, a permit or leadership");
     for resource in [Resource::Lock, Resource::Writing, Resource::Permit, Resource::Leadership] {
         loop {
-            match user.acquiring(resource, &mut random).await {
+            match user.acquiring(resource, closing.clone(), &mut random).await {
                 Ok(Some(held)) => break user.hold(resource, held, &mut random).await,
                 Ok(None) | Err(_) => sleep(Duration::from_millis(100)).await,
             }
@@ -204,7 +242,7 @@ impl User {
         });
     }
 
-    fn acquiring(&self, resource: Resource, random: &mut Random) -> Acquiring {
+    fn acquiring(&self, resource: Resource, closing: Closing, random: &mut Random) -> Acquiring {
         let (client, path, data) =
             (self.client.clone(), resource.path(), Bytes::from_static(b"sim"));
         let (is_nonblocking, rank) = (random.one_in(4), random.below(1000) as u16);
@@ -231,11 +269,7 @@ impl User {
                     let joined = group.join(&format!("n{name}"), data, 1).await?;
                     return Ok(Some(Held::Name(joined)));
                 }
-                Resource::Node(_) => {
-                    let node = PersistentNode::start(&client, &path, data, NodeMode::Ephemeral)?;
-                    node.kept().await?;
-                    return Ok(Some(Held::Node(node)));
-                }
+                Resource::Node(_) => return keep_node(&client, &path, data, closing).await,
             };
             Ok(acquired.map(Box::new).map(Held::Hold))
         })
