@@ -20,6 +20,8 @@ const DELAYED_SYNC_MS: u64 = 2000;
 const HUNG_SYNC_MS: u64 = 12_000;
 /// The time within which a busy server starts its next sync.
 const NEXT_SYNC_MS: u64 = 500;
+/// The number of syncs for which the start of a log segment blocks a server.
+const MAX_BLOCKING_SYNCS: u64 = 4;
 /// The longest sync with which sessions of 10 s survive the loss of the leader.
 const MAX_FAILOVER_SYNC_MS: u64 = 400;
 
@@ -49,10 +51,15 @@ impl Simulation {
 
     pub(super) fn slow_disks(&mut self, SlowDisks { sync_ms, incident }: SlowDisks) {
         let has_fast_follower = incident == Some(Incident::KillLeader { has_fast_follower: true });
+        let leader = self.resolve(Target::Leader);
         let fast = has_fast_follower.then(|| self.resolve(Target::Follower(0)));
         for id in (1..=self.config.initial_servers()).filter(|id| Some(*id) != fast) {
             self.server(id).disk.set_sync_ms(sync_ms);
-            self.schedule_after(SLOW_MS, FollowUp::SlowDisk(id));
+            // A blocking step keeps the speed at which it began. If the followers recovered during
+            // it, the leader's disk alone would be slow, which justifies an election.
+            let is_first = id == leader && incident.is_none() && sync_ms <= MAX_FAILOVER_SYNC_MS;
+            let lead_ms = if is_first { MAX_BLOCKING_SYNCS * sync_ms } else { 0 };
+            self.schedule_after(SLOW_MS - lead_ms, FollowUp::SlowDisk(id));
         }
         if let Some(incident) = incident {
             // The sessions of these clients must still expire in time.
