@@ -114,7 +114,7 @@ pub struct Losses {
     backoff: Backoff,
 }
 
-/// What a run remembers of a term in order to account for its end.
+/// The facts about a term that a run needs after the term has ended.
 #[derive(Debug)]
 pub(crate) struct TermRecord {
     status: HoldStatus,

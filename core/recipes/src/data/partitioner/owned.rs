@@ -50,7 +50,7 @@ struct RunState {
     is_stopping: bool,
 }
 
-/// What a run must do next.
+/// The next action of a run.
 pub(super) enum NextCall {
     /// Call the work for this item.
     Begin(String, Arc<Hold>),

@@ -195,7 +195,7 @@ pub struct PartitionRun {
     caller: Client,
 }
 
-/// What a run shares with its ownerships.
+/// The state that a run shares with its ownerships.
 #[derive(Debug)]
 struct Shared {
     owned: Arc<OwnedItems>,
