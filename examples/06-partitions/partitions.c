@@ -8,7 +8,7 @@
 enum { ITEM_COUNT = 3 };
 static const char *const ITEMS[ITEM_COUNT] = {"p0", "p1", "p2"};
 
-/* What the threads of one consumer share. */
+/* The state that the threads of one consumer share. */
 typedef struct {
     int end;
     atomic_int processed;

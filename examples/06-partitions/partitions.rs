@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 const ITEMS: [&str; 3] = ["p0", "p1", "p2"];
 
-/// What the tasks of one consumer share.
+/// The state that the tasks of one consumer share.
 struct Consumer {
     client: Client,
     end: u32,

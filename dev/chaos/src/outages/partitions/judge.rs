@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What the ledger has shown so far.
+/// The state derived from the ledger lines read so far.
 #[derive(Default)]
 pub(super) struct Judge {
     /// The ownerships that have begun a step, by item and then by token.
@@ -153,7 +153,7 @@ impl Judge {
 /// Checks that the checkpoint of `item` has never gone backwards or been repeated.
 ///
 /// Each write raises the znode's `version` by one, and the checkpoint by at most one. After one
-/// stale write, the checkpoint therefore stays below the version for good.
+/// stale write, the checkpoint therefore always stays below the version.
 pub(super) fn check_checkpoint(item: &str, checkpoint: u64, version: u64) -> Result<()> {
     ensure!(
         checkpoint == version,
