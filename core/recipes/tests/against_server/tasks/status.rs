@@ -8,7 +8,8 @@ use pinfold_recipes::{
 };
 
 use crate::fixture::{
-    Fixture, connect, next_assignment, start_master, start_worker, wait_until_elected,
+    Fixture, connect, next_assignment, start_master, start_worker, wait_for_start_record,
+    wait_until_elected,
 };
 
 const NO_NODE: i32 = -101;
@@ -75,6 +76,7 @@ async fn status_distinguishes_an_offer_from_a_running_task() {
             break;
         }
     }
+    wait_for_start_record(&client, &root, "w").await;
     let running = status().await;
     assert_eq!((running.place, running.waits_for.as_str()), (TaskPlace::Assigned, ""));
 }
@@ -142,10 +144,11 @@ async fn status_explains_why_a_task_is_waiting() {
     queue.resume().await.expect("resume");
     let leader = start_master(&client, &root, "").await;
     wait_until_elected(&leader).await;
-    let held = tokio::select! {
-        held = next_assignment(&first) => held,
-        held = next_assignment(&second) => held,
+    let (held, holder) = tokio::select! {
+        held = next_assignment(&first) => (held, first.id()),
+        held = next_assignment(&second) => (held, second.id()),
     };
+    wait_for_start_record(&client, &root, holder).await;
     assert_eq!((held.task.clone(), waits_for(&held.task).await), (any, String::new()));
 }
 
