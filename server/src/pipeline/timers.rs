@@ -103,7 +103,7 @@ impl Pipeline {
         if let Some(campaign) = self.timers.campaign.take_if(|campaign| now >= campaign.at)
             && campaign.term == self.consensus.status().term
         {
-            self.consensus.campaign()?;
+            self.consensus.campaign_in_turn()?;
         }
 
         if now >= self.timers.sessions {

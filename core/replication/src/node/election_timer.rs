@@ -7,6 +7,7 @@ use raft::eraftpb::Message;
 use raft::{INVALID_ID, StateRole};
 
 use super::RaftNode;
+use crate::consensus::{Consensus, Error};
 use crate::store::LogStore;
 
 /// The number of consecutive syncs for which a healthy leader or follower may be silent: the
@@ -32,6 +33,8 @@ pub(super) struct ElectionTimer {
     next_backoff: usize,
     /// The part of the current timeout's extension that has not passed yet.
     remaining: usize,
+    /// `true` if this server has granted a pre-vote since its leader's process exited.
+    supports_candidate: bool,
     /// `true` if the simulation has planted a bug that disables the extension.
     is_fixed: bool,
 }
@@ -57,7 +60,17 @@ impl<L: LogStore> RaftNode<L> {
     pub fn forget_leader(&mut self) {
         let raft = &mut self.raw.raft;
         raft.become_follower(raft.term, INVALID_ID);
+        self.timer.supports_candidate = false;
         self.reset_election_timeout();
+    }
+
+    /// Campaigns to replace the leader that has exited, unless this server has granted a pre-vote.
+    ///
+    /// The winner of a pre-vote requests votes only after its running sync, which can outlast the
+    /// turns of the other voters. A second winner could split the vote.
+    #[doc(hidden)]
+    pub fn campaign_in_turn(&mut self) -> Result<(), Error> {
+        if self.timer.supports_candidate { Ok(()) } else { self.campaign() }
     }
 
     /// Makes this node never extend its election timeout. The simulation plants this bug to verify
@@ -124,10 +137,14 @@ impl<L: LogStore> RaftNode<L> {
     /// pre-vote too, the higher ID yields, because two winners would split the vote.
     pub(super) fn yield_to(&mut self, request: &Message) {
         let raft = &mut self.raw.raft;
-        let is_rival = raft.state == StateRole::PreCandidate
-            && request.from < raft.id
-            && raft.raft_log.is_up_to_date(request.index, request.log_term);
-        if request.term > raft.term && (is_rival || request.from == raft.leader_id) {
+        if request.term <= raft.term {
+            return;
+        }
+
+        let is_eligible = raft.raft_log.is_up_to_date(request.index, request.log_term);
+        self.timer.supports_candidate |= is_eligible;
+        let is_rival = raft.state == StateRole::PreCandidate && request.from < raft.id;
+        if (is_rival && is_eligible) || request.from == raft.leader_id {
             raft.become_follower(raft.term, INVALID_ID);
         }
     }
