@@ -125,6 +125,30 @@ void earlier_stop_or_bad_input_joins_nothing(pinfold::Client& client) {
     EXPECT(!client.exists("/unused"));
 }
 
+void guide_stores_the_step_that_a_signal_interrupts(pinfold::Client& client) {
+    const std::string name = "one";
+    const std::vector<std::string> items{"a"};
+    int steps = 0;
+    const auto process = [&](const std::string&) {
+        if (++steps == 3) std::raise(SIGTERM);
+        usleep(50000);
+        return std::to_string(steps);
+    };
+
+    // [readme
+    const auto work = [&](const std::string& item, const pinfold::Term& term) {
+        const std::string path = "/offsets/" + item;
+        client.tree(path).ensure();
+        while (term.holds()) term.write(pinfold::Multi().set(path, process(item)));
+    };
+    pinfold::MemberOptions options;
+    options.even = true;
+    options.stop_on_signals = true;
+    client.partitions("/shards").run(name, items, work, options);
+    // readme]
+    EXPECT(steps >= 3 && client.get("/offsets/a").data == std::to_string(steps));
+}
+
 }  // namespace
 
 int main() {
@@ -141,4 +165,5 @@ int main() {
     first_failure_is_thrown(client);
     returned_error_keeps_its_message(client);
     earlier_stop_or_bad_input_joins_nothing(client);
+    guide_stores_the_step_that_a_signal_interrupts(client);
 }

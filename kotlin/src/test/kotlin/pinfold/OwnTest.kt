@@ -14,6 +14,7 @@ import kotlinx.coroutines.delay
 import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.update
+import kotlinx.coroutines.isActive
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withContext
@@ -75,6 +76,37 @@ class OwnTest {
             ofOne.first { it == 6 }
             one.cancelAndJoin()
             assertEquals(16, lastWrites.get())
+        }
+
+    @Test
+    fun `the guide's consumer stores the step that a cancellation interrupts`(client: Client) =
+        test {
+            val (name, items) = "one" to listOf("a")
+            val started = CompletableDeferred<Unit>()
+            val mayFinish = CountDownLatch(1)
+
+            fun process(item: String): ByteArray {
+                started.complete(Unit)
+                mayFinish.await(30, TimeUnit.SECONDS)
+                return item.encodeToByteArray()
+            }
+            val member =
+                launch {
+                    // [readme
+                    Partitioner.own(client, "/shards", name, items, even = true) { item, hold ->
+                        client.ensurePath("/offsets/$item")
+                        while (isActive && hold.isHeld) {
+                            val checkpoint = MultiOp.Set("/offsets/$item", process(item))
+                            withContext(NonCancellable) { hold.write(listOf(checkpoint)) }
+                        }
+                    }
+                    // readme]
+                }
+            started.await()
+            member.cancel()
+            mayFinish.countDown()
+            member.join()
+            assertEquals("a", client.get("/offsets/a").data?.decodeToString())
         }
 
     @Test
