@@ -245,6 +245,8 @@ impl Partitioner {
     /// # Errors
     /// Returns `CLAIM_LOST` if this member does not own the item, or owns it again and
     /// [`Partitioner::next`] has yet to report that. Also returns the errors of [`Hold::write`].
+    ///
+    /// [`Hold::write`]: crate::Hold::write
     pub async fn write(&self, item: &str, ops: Vec<MultiOp>) -> Result<Vec<MultiResult>, Error> {
         write_partition(self, item, self.received_token(item), ops).await
     }
@@ -298,7 +300,7 @@ pub async fn release_partition(
 /// Works like [`Partitioner::write`] for the claim with `token`, or the current claim for `None`.
 ///
 /// # Errors
-/// Returns `CLAIM_LOST` if that claim has ended, and the errors of [`Hold::write`].
+/// Returns `CLAIM_LOST` if that claim has ended, and the errors of [`crate::Hold::write`].
 pub async fn write_partition(
     partitioner: &Partitioner,
     item: &str,

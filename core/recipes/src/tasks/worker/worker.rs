@@ -283,7 +283,7 @@ impl Worker {
     ///
     /// # Errors
     /// Returns `CLAIM_LOST` if the worker has lost the task, in which case it must stop working on
-    /// it. Returns `INVALID_ARGUMENT` if `data` exceeds [`MAX_PROGRESS`] bytes.
+    /// it. Returns `INVALID_ARGUMENT` if `data` exceeds [`crate::MAX_PROGRESS`] bytes.
     pub async fn progress(&self, held: &impl TaskRef, data: &[u8]) -> Result<(), Error> {
         self.host.progress(held, data).await
     }

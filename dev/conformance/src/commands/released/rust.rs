@@ -92,14 +92,16 @@ pub(super) fn prepare_api() -> Result<Comparison> {
         fs::create_dir_all(copy.parent().unwrap_or(sources.path()))?;
         fs::copy(workspace::root().join(file), copy)?;
     }
-    document(sources.path(), json.path(), "--document-hidden-items")?;
+    // A broken link would fail `cargo x build docs`, which the tests do not run.
+    let flags = "--document-hidden-items --deny rustdoc::broken_intra_doc_links";
+    document(sources.path(), json.path(), flags)?;
     let aliases = aliases(json.path())?;
     let current = public_items(json.path(), &aliases)?;
     let toolchain = step::output(Command::new("rustdoc").arg("--version"))?;
     Ok(Box::new(move |release| {
         let name = format!("rustdoc-{}", release.commit);
-        let json =
-            cache::get_or_create(&name, &toolchain, |json| document(&release.path(""), json, ""))?;
+        let create = |json: &Path| document(&release.path(""), json, "--cap-lints=allow");
+        let json = cache::get_or_create(&name, &toolchain, create)?;
         let mut released = public_items(&json, &aliases)?;
         // A member that a later release has added cannot be removed again.
         let is_newest = RELEASES.last() == Some(&release.commit.as_str());
@@ -124,7 +126,7 @@ fn document(sources: &Path, json: &Path, flags: &str) -> Result<()> {
     for name in CRATES.iter().chain([&PROTO]) {
         cargo.args(["-p", &name.replace('_', "-")]);
     }
-    let flags = format!("-Zunstable-options --output-format=json --cap-lints=allow {flags}");
+    let flags = format!("-Zunstable-options --output-format=json {flags}");
     let target = run_cargo(sources, cargo.env("RUSTDOCFLAGS", flags))?;
     for name in CRATES.iter().chain([&PROTO]) {
         let file = format!("{name}.json");
