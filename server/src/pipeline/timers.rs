@@ -21,6 +21,9 @@ use crate::shared::CONSENSUS_TICK;
 /// The time between the campaigns of two voters after the leader has exited. They take turns in
 /// order to avoid a split vote.
 const CAMPAIGN_TURN: Duration = Duration::from_millis(40);
+/// The number of syncs for which the winner of a pre-vote may be silent before it requests votes:
+/// the running one, and one for the rest of its log.
+const CANDIDATE_SYNCS: u32 = 2;
 /// The longest consensus tick of a standalone server.
 const STANDALONE_TICK: Duration = Duration::from_secs(1);
 
@@ -103,7 +106,7 @@ impl Pipeline {
         if let Some(campaign) = self.timers.campaign.take_if(|campaign| now >= campaign.at)
             && campaign.term == self.consensus.status().term
         {
-            self.consensus.campaign_in_turn()?;
+            self.take_turn(campaign, now)?;
         }
 
         if now >= self.timers.sessions {
@@ -211,6 +214,20 @@ impl Pipeline {
             let at = Instant::now() + CAMPAIGN_TURN * turn;
             self.timers.campaign = Some(PlannedCampaign { at, term: status.term });
         }
+    }
+
+    /// Starts the planned campaign, or postpones it if this server has granted a pre-vote.
+    ///
+    /// With slow disks, the other candidate requests its votes only after this server's turn. A
+    /// second winner of a pre-vote could then split the vote.
+    fn take_turn(&mut self, campaign: PlannedCampaign, now: Instant) -> Result<(), ServerError> {
+        if self.consensus.take_granted_pre_vote() {
+            let at = now + CANDIDATE_SYNCS * self.consensus.store().sync_times().sustained(now);
+            self.timers.campaign = Some(PlannedCampaign { at, ..campaign });
+        } else {
+            self.consensus.campaign()?;
+        }
+        Ok(())
     }
 
     /// Proposes the deletion of empty containers and expired TTL znodes, and returns their number.

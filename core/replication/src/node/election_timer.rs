@@ -7,7 +7,6 @@ use raft::eraftpb::Message;
 use raft::{INVALID_ID, StateRole};
 
 use super::RaftNode;
-use crate::consensus::{Consensus, Error};
 use crate::store::LogStore;
 
 /// The number of consecutive syncs for which a healthy leader or follower may be silent: the
@@ -34,7 +33,7 @@ pub(super) struct ElectionTimer {
     /// The part of the current timeout's extension that has not passed yet.
     remaining: usize,
     /// `true` if this server has granted a pre-vote since its leader's process exited.
-    supports_candidate: bool,
+    has_granted_pre_vote: bool,
     /// `true` if the simulation has planted a bug that disables the extension.
     is_fixed: bool,
 }
@@ -60,17 +59,15 @@ impl<L: LogStore> RaftNode<L> {
     pub fn forget_leader(&mut self) {
         let raft = &mut self.raw.raft;
         raft.become_follower(raft.term, INVALID_ID);
-        self.timer.supports_candidate = false;
+        self.timer.has_granted_pre_vote = false;
         self.reset_election_timeout();
     }
 
-    /// Campaigns to replace the leader that has exited, unless this server has granted a pre-vote.
-    ///
-    /// The winner of a pre-vote requests votes only after its running sync, which can outlast the
-    /// turns of the other voters. A second winner could split the vote.
+    /// Returns `true` if this server has granted a pre-vote since the previous call, or since
+    /// [`RaftNode::forget_leader`].
     #[doc(hidden)]
-    pub fn campaign_in_turn(&mut self) -> Result<(), Error> {
-        if self.timer.supports_candidate { Ok(()) } else { self.campaign() }
+    pub fn take_granted_pre_vote(&mut self) -> bool {
+        std::mem::take(&mut self.timer.has_granted_pre_vote)
     }
 
     /// Makes this node never extend its election timeout. The simulation plants this bug to verify
@@ -142,7 +139,7 @@ impl<L: LogStore> RaftNode<L> {
         }
 
         let is_eligible = raft.raft_log.is_up_to_date(request.index, request.log_term);
-        self.timer.supports_candidate |= is_eligible;
+        self.timer.has_granted_pre_vote |= is_eligible;
         let is_rival = raft.state == StateRole::PreCandidate && request.from < raft.id;
         if (is_rival && is_eligible) || request.from == raft.leader_id {
             raft.become_follower(raft.term, INVALID_ID);

@@ -83,51 +83,22 @@ fn simultaneous_campaigns_do_not_split_the_vote() {
     assert_eq!(group.leader(), Some(2));
 }
 
-/// Reports to the other servers that server 1 has exited, and delivers only the pre-vote requests
-/// of server 2, whose turn is first.
-fn begin_failover(group: &mut Group) {
-    group.nodes.remove(&1);
-    group.nodes.values_mut().for_each(|node| node.forget_leader());
-
-    let first = group.nodes.get_mut(&2).unwrap();
-    let mut requests = Vec::new();
-    first.campaign_in_turn().unwrap();
-    first.advance(&mut |request| requests.push(request)).unwrap();
-    for request in requests.iter().filter(|request| request.to != 1) {
-        group.nodes.get_mut(&request.to).unwrap().step(&request.bytes).unwrap();
-    }
-}
-
 #[test]
-fn voter_does_not_compete_with_a_candidate_that_waits_for_its_disk() {
-    let mut group = Group::new(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]);
+fn voter_reports_a_pre_vote_once_and_only_if_it_granted_it() {
+    let mut group = Group::new(&[1, 2, 3, 4], &[1, 2, 3, 4, 5]);
     group.nodes.get_mut(&1).unwrap().campaign().unwrap();
     group.run_until_idle();
-    begin_failover(&mut group);
+    // Only server 4 receives the last entry.
+    let behind = [2, 3].map(|id| (id, group.nodes.remove(&id).unwrap()));
+    group.propose(1, "last").unwrap();
+    group.nodes.extend(behind);
 
-    group.partitioned = Some(2);
-    for id in [3, 4, 5] {
-        group.nodes.get_mut(&id).unwrap().campaign_in_turn().unwrap();
-        group.run_until_idle();
-        assert_eq!(group.nodes[&id].status().role, Role::Follower { leader: None });
-    }
-
-    // If the candidate never requests the votes, the election timeout still applies.
-    group.tick(20);
-    assert!(group.leader().is_some());
-}
-
-#[test]
-fn voter_takes_its_turn_after_a_candidate_with_a_shorter_log() {
-    let mut group = slow_group(0);
-    group.partitioned = Some(2);
-    group.propose(1, "missed").unwrap();
-    group.partitioned = None;
-    begin_failover(&mut group);
-
-    group.nodes.get_mut(&3).unwrap().campaign_in_turn().unwrap();
+    group.nodes.remove(&1);
+    group.nodes.values_mut().for_each(|node| node.forget_leader());
+    group.nodes.get_mut(&2).unwrap().campaign().unwrap();
     group.run_until_idle();
-    assert_eq!(group.leader(), Some(3));
+    let mut take = |id| group.nodes.get_mut(&id).unwrap().take_granted_pre_vote();
+    assert_eq!([take(3), take(3), take(4)], [true, false, false]);
 }
 
 #[test]
