@@ -13,9 +13,10 @@ int main(void) {
     pinfold_client_options_init(&options, sizeof options);
     options.hosts = getenv("PINFOLD_HOSTS") ? getenv("PINFOLD_HOSTS") : "127.0.0.1:2181";
     options.renew_session = 1;
+    pinfold_election_options_t run = {.size = sizeof run, .stop_on_signals = 1};
     pinfold_client_t *client = NULL;
     int error = pinfold_client_connect(&options, &client);
-    if (!error) error = pinfold_election_run(client, "/master", lead, "m1", NULL);
+    if (!error) error = pinfold_election_run(client, "/master", lead, "m1", &run);
     if (error) fprintf(stderr, "%s\n", pinfold_last_message());
     pinfold_client_free(client);
     return error ? 1 : 0;
