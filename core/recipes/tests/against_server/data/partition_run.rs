@@ -163,11 +163,15 @@ async fn log_names_the_failed_item_at_once_and_the_stuck_item_later() {
 
 #[tokio::test]
 async fn releases_in_an_outage_leave_room_for_other_requests() {
-    const ITEMS: usize = 100;
+    // Unlimited releases would exceed the limit, with two requests each. A much lower limit would
+    // reject some of the claims' watches, whose retries can come after the `sync`.
+    const ITEMS: usize = 600;
+    let in_flight_limit = 1_024;
+
     let fixture = Fixture::start();
     let relay = fixture.proxy();
     let session_timeout = std::time::Duration::from_secs(40);
-    let options = Options { in_flight_limit: 32, session_timeout, ..Options::new(relay.address()) };
+    let options = Options { in_flight_limit, session_timeout, ..Options::new(relay.address()) };
     let client = Client::connect(options).await.unwrap();
     let mut consumer = Consumer::start(&client, &fixture.root("run"), "a", ITEMS).await;
     let mut calls = Vec::new();
@@ -183,7 +187,7 @@ async fn releases_in_an_outage_leave_room_for_other_requests() {
         result.send(Err(Error::new(ErrorKind::InFlightFull, ""))).unwrap();
         hold.lost().await;
     }
-    let reads: Vec<_> = (0..16).map(|_| client.exists("/")).collect();
+    let reads: Vec<_> = (0..in_flight_limit / 2).map(|_| client.exists("/")).collect();
 
     relay.open();
     futures::future::try_join_all(reads).await.unwrap();
