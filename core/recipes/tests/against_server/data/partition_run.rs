@@ -163,8 +163,9 @@ async fn log_names_the_failed_item_at_once_and_the_stuck_item_later() {
 
 #[tokio::test]
 async fn releases_in_an_outage_leave_room_for_other_requests() {
-    // Unlimited releases would exceed the limit, with two requests each. A much lower limit would
-    // reject some of the claims' watches, whose retries can come after the `sync`.
+    // A release takes two requests, so releasing all items at once would exceed the limit. The
+    // limit must still admit the watches of all claims: the retry of a rejected watch could follow
+    // the `sync`, and would then take room during the outage.
     const ITEMS: usize = 600;
     let in_flight_limit = 1_024;
 
