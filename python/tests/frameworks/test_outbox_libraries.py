@@ -400,17 +400,17 @@ def test_worker_reconnects_to_the_database(
 def test_worker_replaces_a_connection_that_hangs(
     shop: Shop, caplog: pytest.LogCaptureFixture, until: Until
 ) -> None:
-    backends: list[int] = []
+    hanging: list[Any] = []
+    shop.open(lambda: hanging.pop() if hanging else psycopg.connect())
 
-    def connect() -> Any:
-        backends.append((connection := psycopg.connect()).info.backend_pid)
-        return connection
-
-    shop.open(connect)
-    backends.clear()
-    with shop.app.worker(), ExitStack() as stack:
-        os.kill(backend := until(lambda: backends)[0], signal.SIGSTOP)
+    with ExitStack() as stack:
+        # The backend must be idle. During a statement, it can hold a buffer that all others need.
+        hanging.append(psycopg.connect())
+        os.kill(backend := hanging[0].info.backend_pid, signal.SIGSTOP)
         stack.callback(os.kill, backend, signal.SIGCONT)
+
+        stack.enter_context(shop.app.worker())
+        until(lambda: not hanging)
         with psycopg.connect() as connection:
             shop.note.submit_in(connection, 1)
             shop.app.close()
