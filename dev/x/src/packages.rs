@@ -75,6 +75,9 @@ pub(crate) struct Args {
     /// Package unoptimised code and skip installations from source; for tests
     #[arg(long)]
     debug: bool,
+    /// Run the long form of the framework tests, as `cargo x test --all` does
+    #[arg(long)]
+    long: bool,
     /// Build the packages without testing them
     #[arg(long)]
     no_trial: bool,
@@ -232,6 +235,8 @@ struct Job {
     is_local: bool,
     /// Whether this is the first job of the run.
     is_first: bool,
+    /// Whether the framework tests run in their long form.
+    is_long: bool,
     /// The output directory for the package files.
     out: PathBuf,
     /// A temporary directory outside of the checkout, where the packages are installed.
@@ -256,6 +261,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
         build: args.build(),
         is_local: args.target.is_empty(),
         is_first: index == 0,
+        is_long: args.long,
         out: out.clone(),
         scratch: dir.path().join(target.triple()),
         native_dir: OnceLock::new(),

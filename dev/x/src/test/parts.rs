@@ -229,7 +229,8 @@ const COMPUTE_LANE: &[Part] = &[
         .arguments_after("--")
         .long_only(),
     Part::new("frameworks", "Test Django, FastAPI, Fastify and the outbox on real databases")
-        .runs("packages --debug frameworks"),
+        .runs("packages --debug frameworks")
+        .options("", "--long"),
     Part::new("packages", "Install and test the packages outside of the checkout")
         .runs("packages --debug"),
 ];
