@@ -20,5 +20,12 @@ def result(guest: Guest, job_id: str) -> str:
     return evaluate(guest, f"tasks.app.job('{job_id}').result(timeout={GUEST_PATIENCE})")
 
 
+def run(guest: Guest) -> str:
+    """Runs the job to its end without a shutdown, and returns its result."""
+    job_id = start(guest)
+    guest.run(ANNOUNCE_STOP)
+    return result(guest, job_id)
+
+
 def evaluate(guest: Guest, expression: str) -> str:
     return guest.run(f'cd /srv/shop && venv/bin/python -c "import tasks; print({expression})"')

@@ -12,11 +12,13 @@ import pytest
 from guest import Disks, Guest, boot
 
 COMPOSE = "docker compose -f server/packaging/compose.yaml"
-SERVICES = "zoo1 zoo2 zoo3 worker"
+SERVERS = "zoo1 zoo2 zoo3"
+SERVICES = f"{SERVERS} worker"
 """All services but Prometheus, whose image the guest lacks."""
 
 BUILD_IMAGE, RUN_IMAGE = guide.blocks("The image")[0].splitlines()
 BUILD_SERVICES, START_SERVICES = guide.blocks("Compose")[0].splitlines()
+DEPLOY_WORKERS = guide.blocks("Compose")[1]
 
 
 @pytest.fixture(scope="module")
@@ -49,6 +51,13 @@ def run_server(guest: Guest, options: str = "") -> None:
     guest.wait_for("pinfold ls /")
 
 
+def running_containers(guest: Guest, services: str) -> set[str]:
+    """Returns the ID and the start time of each running container of `services`."""
+    ids = f"$({COMPOSE} ps --quiet --status running {services})"
+    listing = guest.run(f"docker inspect --format '{{{{.Id}}}},{{{{.State.StartedAt}}}}' {ids}")
+    return set(listing.split())
+
+
 def call_console(guest: Guest, route: str, password: str = "", body: str = "") -> int:
     """Returns the HTTP status of a request from the guest to the console's API."""
     command = ["curl", "--silent", "--output", "/dev/null", "--write-out", "%{http_code}"]
@@ -72,10 +81,29 @@ def test_job_that_ends_during_compose_stop_runs_once(guest: Guest) -> None:
     assert statuses.split() == ["0"] * 5
 
 
+def test_deployment_of_the_workers_keeps_the_servers(guest: Guest) -> None:
+    guest.run(f"{START_SERVICES} --wait {SERVICES}")
+    servers, workers = running_containers(guest, SERVERS), running_containers(guest, "worker")
+    assert (len(servers), len(workers)) == (3, 2)
+
+    # An update of the checkout changes the application, and also the servers' image.
+    guest.run("echo '# deployed' >> examples/app/tasks.py")
+    guest.run("echo 'LABEL updated=true' >> server/packaging/Dockerfile")
+    guest.run(DEPLOY_WORKERS)
+
+    assert running_containers(guest, SERVERS) == servers
+    assert running_containers(guest, "worker").isdisjoint(workers)
+    assert job.run(guest) == "pinfold"
+
+    # The guide warns of this command. It also shows that the servers had a reason to be replaced.
+    guest.run(DEPLOY_WORKERS.replace("--no-deps", ""))
+    assert not servers <= running_containers(guest, SERVERS)
+
+
 def test_administrator_can_write_in_the_console(guest: Guest) -> None:
     override, start = guide.blocks("The console")
     guest.write("console.yaml", override)
-    guest.run(f"{start.strip()} --detach zoo1 zoo2 zoo3")
+    guest.run(f"{start.strip()} --detach {SERVERS}")
     guest.wait_for("pinfold ls /")
     assert guest.run("docker port pinfold-zoo1-1 8080") == "127.0.0.1:8080"
 

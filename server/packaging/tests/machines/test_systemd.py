@@ -22,6 +22,17 @@ CREATE_KEY = (
     "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=localhost "
     "-keyout - > /etc/pinfold/server.pem"
 )
+START_WORKER = """
+cp server/packaging/worker/pinfold-worker.service /etc/systemd/system
+systemctl enable --now pinfold-worker
+"""
+CONNECT_AT_IMPORT = """
+import os
+if not os.path.exists("/run/database"):
+    raise ConnectionRefusedError("the database is not ready")
+"""
+DATABASE_DELAY_SECONDS = 20
+"""Twice the period in which systemd allows five starts by default."""
 
 [INSTALLATION] = guide.blocks("Debian and systemd")
 INSTALL, START = INSTALLATION.splitlines()
@@ -35,8 +46,7 @@ def guest(disks: Disks, tmp_path: Path) -> Iterator[Guest]:
 
 def test_job_that_ends_during_a_reboot_runs_once(guest: Guest) -> None:
     guest.run(INSTALLATION)
-    guest.run("cp server/packaging/worker/pinfold-worker.service /etc/systemd/system")
-    guest.run("systemctl enable --now pinfold-worker")
+    guest.run(START_WORKER)
     job_id = job.start(guest)
 
     guest.reboot(first=job.ANNOUNCE_STOP)
@@ -46,6 +56,16 @@ def test_job_that_ends_during_a_reboot_runs_once(guest: Guest) -> None:
     guest.run("systemctl stop pinfold-worker pinfold")
     states = guest.attempt("systemctl is-active pinfold-worker pinfold").output
     assert states.split() == ["inactive", "inactive"]
+
+
+def test_worker_whose_import_fails_at_first_runs_jobs_later(guest: Guest) -> None:
+    guest.run(INSTALLATION)
+    guest.run(f"echo '{CONNECT_AT_IMPORT}' >> /srv/shop/tasks.py")
+    guest.run(f"{START_WORKER}\nsleep {DATABASE_DELAY_SECONDS}")
+    assert "the database is not ready" in guest.run("journalctl --unit pinfold-worker")
+
+    guest.run("touch /run/database")
+    assert job.run(guest) == "root"
 
 
 def test_server_starts_only_with_its_disk(guest: Guest) -> None:
