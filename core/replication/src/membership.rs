@@ -88,8 +88,8 @@ pub struct MembershipChange {
     pub steps: Vec<MembershipStep>,
     /// Data for the state machine, which applies it at the log index of the membership change.
     ///
-    /// The data may be empty. Release 267d2b5 wrote membership changes with data, so existing logs
-    /// can contain such changes.
+    /// The data may be empty. The first build of 0.1.0 wrote membership changes with data, so
+    /// existing logs can contain such changes.
     pub data: Bytes,
 }
 

@@ -108,7 +108,9 @@ impl AclPool {
 
 /// Estimates the memory of a shared ACL, in bytes.
 pub(crate) fn memory(list: &[Acl]) -> usize {
+    /// The memory that a list takes besides its entries.
     const LIST_BYTES: usize = 256;
+    /// The memory that an entry takes besides its scheme and identity.
     const ENTRY_BYTES: usize = 128;
     let entries = list.iter().map(|acl| ENTRY_BYTES + acl.id.scheme.len() + acl.id.id.len());
     LIST_BYTES + entries.sum::<usize>()

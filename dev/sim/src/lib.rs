@@ -111,26 +111,6 @@
 //! To show that the checks are able to fail, a run can enable a deliberate [`Bug`]. These bugs are
 //! off by default and are only compiled in for the simulation. The tests verify that each one is
 //! caught.
-//!
-//! # Bugs found
-//!
-//! Each seed only reproduces its bug at the revision before the fix, because later revisions
-//! generate different faults.
-//!
-//! - Seed 161: A reply overtook an earlier reply that was never sent. The fix stops a connection
-//!   from sending anything once it has been ended.
-//! - Seed 11: A new server never received a snapshot that listed it as a member. The fix takes a
-//!   snapshot for the new server.
-//! - Seed 11: A new server could not reply to a leader that was missing from its configuration
-//!   file. The fix makes servers send the member list on each new link.
-//! - Seed 432: A lagging server reported a newly created session as expired. The fix consults the
-//!   log first.
-//! - Recipes seed 0: The claimer of a closed queue stayed registered. The fix unregisters it when
-//!   its last claim ends.
-//! - Recipes seed 235: A paused client acquired a lock while its session was being expired. The fix
-//!   confirms the session with the leader.
-//! - Recipes seed 688: A task that moved back and forth between znodes was submitted twice. The fix
-//!   makes the search after a lost reply find such a task.
 
 /// Evaluates to `Ok(())` if the condition holds, and to an `Err` with the given message otherwise.
 macro_rules! verify {

@@ -232,6 +232,15 @@ impl DataLimit {
         self.reserved.fetch_sub(bytes, Relaxed);
     }
 
+    /// Returns `true` if a write fits below the limit, or into one of the reserves above it:
+    ///
+    /// - Half of the limit takes the updates that finish accepted work. These are writes that
+    ///   enlarge znodes by at most [`SMALL_UPDATE_BYTES`], and multis that delete a znode.
+    /// - A further 1/16 takes only the updates within [`SLIGHT_GROWTH_BYTES`], so that jobs can
+    ///   still be assigned and cancelled. If a restore or an import has loaded more than the first
+    ///   reserve allows, this one starts at the loaded size, so that queues still drain.
+    /// - Ephemeral znodes have a share of 1/16, and so do empty znodes without a sequence number.
+    ///   Each kind may exceed its share while all data stays within 17/16 of the limit.
     fn fits(&self, footprint: Footprint, reserved: i64, growth: &Growth) -> bool {
         let limit = self.limit;
         let change = growth.change;

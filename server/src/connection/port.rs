@@ -58,6 +58,8 @@ impl DescriptorReserve {
         self.size_under(descriptor_limit())
     }
 
+    /// Reserves 1/8 of `limit` for files, 1/16 for peers and 1/4 for the HTTP ports. Each share has
+    /// a cap, so that a high limit goes almost entirely to clients.
     fn size_under(self, limit: usize) -> usize {
         // The log keeps one descriptor open for each segment of 64 MiB.
         let files = (limit / 8).min(1024);

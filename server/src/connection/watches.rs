@@ -141,9 +141,9 @@ impl WatchTable {
 
     /// Returns `true` if one connection may have `own` bytes of watches, and all of them `total`.
     ///
-    /// The last quarter is reserved for connections with few watches, so that locks and elections
-    /// keep working when a client with several connections has used up the rest. It also
-    /// takes the watches of clients that move here from a failed server.
+    /// The last quarter is reserved for connections that use at most 1/1024 of the limit, so that
+    /// locks and elections keep working when a client with several connections has used up the
+    /// rest. It also takes the watches of clients that move here from a failed server.
     fn has_memory(&self, own: usize, total: usize, is_restored: bool) -> bool {
         let limit = self.memory_limit;
         let ceiling = if is_restored || own <= limit / 1024 { limit } else { limit / 4 * 3 };

@@ -69,8 +69,8 @@ pub(super) struct RecordedMembers {
     /// `true` if `current` names other voters than the only real one. Its addresses must not be
     /// contacted.
     pub(super) is_outdated: bool,
-    /// `true` if `current` is outdated and no pending change explains that. Release 10b8943 left
-    /// the members of the source in the directories that it restored.
+    /// `true` if `current` is outdated and no pending change explains that. An early build of
+    /// 0.1.0 left the members of the source in the directories that it restored.
     pub(super) is_stale: bool,
     /// The only voter, unless an operator removed the other voters with `reconfig`.
     pub(super) founder: Option<NodeId>,

@@ -23,7 +23,9 @@ use crate::base::session::{
     wait_for_end,
 };
 
+/// The first delay of a [`Backoff`], which doubles with each further attempt.
 const INITIAL_DELAY: Duration = Duration::from_millis(50);
+/// The longest delay of a [`Backoff`], unless its caller chooses another.
 const DEFAULT_MAX_DELAY: Duration = Duration::from_millis(1_600);
 
 /// Exponential backoff between the attempts of one operation.

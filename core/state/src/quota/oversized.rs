@@ -20,7 +20,7 @@ use crate::machine::StateMachine;
 const ORDINARY_PATH_BYTES: usize = 512;
 /// The memory of each ACL that is free, in bytes. This is enough for about 20 `digest` entries.
 const ORDINARY_ACL_BYTES: usize = 4096;
-/// The length of the longest sequence number.
+/// The length of the longest sequence number, which a create reserves in its path.
 const SEQUENCE_BYTES: usize = 19;
 /// The allowance under a small quota, in bytes. It fits an ACL with 1,000 `digest` entries.
 const MIN_ALLOWANCE: i64 = 256 << 10;

@@ -140,7 +140,7 @@ fn digest_matches_released_servers() {
             apply(number as i64, Body::Request(Op::Delete { path, version: -1 }));
         }
     }
-    // The expected values were computed with commit 267d2b5.
+    // The expected values were computed with the first build of 0.1.0.
     assert_eq!(machine.digest(), 0x1018_dee6_c94e_4201);
     machine.apply(&Entry::internal(9, 7, Body::CloseSession));
     assert_eq!(machine.digest(), 0x4bde_cf72_8371_64c0);

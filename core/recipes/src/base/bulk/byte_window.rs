@@ -12,8 +12,11 @@ use tokio::time::Instant;
 
 use crate::base::failpoint::{Failpoint, is_planted};
 
+/// The size below which the window does not shrink.
 const MIN_BYTES: usize = 8 << 10;
+/// The size of a new window. It is small, because the speed of the link is not known yet.
 const INITIAL_BYTES: usize = 32 << 10;
+/// The size up to which the window grows while replies arrive promptly.
 const MAX_BYTES: usize = 8 << 20;
 /// The size of a reply's header and stat.
 pub(super) const OVERHEAD_BYTES: usize = 100;

@@ -19,6 +19,7 @@ const FAILURE_THRESHOLD: u32 = 5;
 /// The pause after the failure that makes a worker a failing one. It doubles with each further
 /// failure in a row.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
+/// The longest pause of a failing worker.
 const MAX_PAUSE: Duration = Duration::from_secs(8);
 /// The time without a failure after which earlier failures are forgotten.
 const MEMORY: Duration = Duration::from_secs(60);

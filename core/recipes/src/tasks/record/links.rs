@@ -12,7 +12,8 @@ use crate::tasks::record::compact::CompactId;
 /// The maximum number of distinct tasks that one task can name as inputs or wait for.
 pub const MAX_INPUTS: usize = 10_000;
 
-/// The number of ranges of IDs that fit into the header of a result of any size.
+/// The number of ranges of IDs that fit into the header of a result of any size. A result of more
+/// than a quarter of [`MAX_PAYLOAD`] omits a longer list.
 const MAX_RANGES_OF_LARGE_RESULT: usize = 256;
 
 /// The highest [version](Links::version) of links that this release can run.

@@ -43,6 +43,7 @@ const PAGE: u32 = 5_000;
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 /// The pause between two polls after [`BUSY_PERIOD`] without a row.
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+/// How long after its last row a relay keeps polling at [`BUSY_INTERVAL`].
 const BUSY_PERIOD: Duration = Duration::from_secs(1);
 /// The pause between two polls of a standby.
 const STANDBY_INTERVAL: Duration = Duration::from_secs(1);

@@ -10,7 +10,9 @@ use tokio::time::Instant;
 use crate::tasks::operations::settlement::HeldTask;
 use crate::tasks::record::compact::CompactId;
 
+/// The number of results that one worker remembers.
 const MAX_RESULTS: usize = 64;
+/// The size of the largest result that is remembered, in bytes. A larger one is read again.
 const MAX_RESULT_BYTES: usize = 4 << 10;
 /// How long a result is used. It never changes, but a client can delete it.
 const LIFETIME: Duration = Duration::from_millis(500);

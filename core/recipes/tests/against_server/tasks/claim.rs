@@ -361,7 +361,7 @@ async fn unregistering_deletes_the_assignment_parent() {
     assert!(children(&client, &format!("{root}/assign")).await.is_empty());
 }
 
-/// With nine or more workers, clients of release 55977a68 elect one that watches the queue for the
+/// With nine or more workers, clients of release 0.1.0 elect one that watches the queue for the
 /// others. Claims must neither depend on that client nor disturb its znodes.
 #[tokio::test]
 async fn many_workers_claim_beside_the_znodes_of_an_earlier_release() {

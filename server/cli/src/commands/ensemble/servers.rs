@@ -197,7 +197,7 @@ impl ServerList {
         let hosts = hosts.split('/').next().unwrap_or_default().split(',').map(str::trim);
         let hosts = hosts.filter(|host| !host.is_empty());
         let named: Vec<_> = hosts.map(|host| ClientPort::new(host, tls.clone())).collect();
-        // A standalone copy that release 10b8943 restored still lists the members of its source.
+        // A standalone copy that an early build of 0.1.0 restored still lists its source's members.
         let is_standalone = async || match &named[..] {
             [port] => port.mode().await.as_deref() == Some("standalone"),
             _ => false,

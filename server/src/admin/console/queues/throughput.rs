@@ -17,7 +17,9 @@ use super::due::DueCounts;
 use super::reader::{CallerTree, CommonTree};
 use crate::shared::Shared;
 
+/// The length of a slot, which is the resolution of the charts.
 const SLOT_MS: i64 = 10_000;
+/// The number of slots in a history, which make one hour.
 const MAX_SLOTS: usize = 360;
 /// The maximum number of queues that have a history. A full history takes about 16 KB.
 const MAX_QUEUES: usize = 1_000;

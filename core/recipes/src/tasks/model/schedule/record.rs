@@ -17,7 +17,7 @@ use crate::tasks::record::{TaskHead, UnknownFields, is_default};
 /// The flag of a schedule with [`Overlap::Skip`].
 ///
 /// Flags are stored in the submission ID of the task template, separated by spaces. They have no
-/// field of their own, because a master of release 10b8943 drops unknown fields each time it
+/// field of their own, because an early master of 0.1.0 drops unknown fields each time it
 /// submits a task. It keeps the template's ID, and replaces the ID in every task.
 const SKIP_OVERLAP: &str = "skip-overlap";
 
