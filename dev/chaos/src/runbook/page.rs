@@ -1,6 +1,6 @@
 //! Extracts the procedures and their shell blocks from the text of the runbook.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 
 /// The first section, which is not a procedure. Its shell blocks define what the procedures use.
 const INTRODUCTION: &str = "Before you start";
@@ -20,8 +20,6 @@ pub(super) struct Section {
 }
 
 /// Returns the procedures of `page`. Fails if the page has a code block that no test would run.
-///
-/// A step that reads `Carry out step N of [TITLE]` gets the Nth block of that earlier procedure.
 pub(super) fn parse(page: &str) -> Result<Vec<Section>> {
     let mut sections = Vec::new();
     let mut section = Section { title: INTRODUCTION.to_owned(), ..Section::default() };
@@ -43,10 +41,6 @@ pub(super) fn parse(page: &str) -> Result<Vec<Section>> {
         } else if line.starts_with("```") {
             bail!("{:?} has a code block that is not marked as `sh`", section.title);
         } else {
-            if let Some((_, reference)) = line.split_once("Carry out step ") {
-                let block = referenced_block(&sections, reference);
-                section.blocks.push(block.with_context(|| format!("no such step: {line}"))?);
-            }
             section.prose += &format!("{line} ");
         }
     }
@@ -54,14 +48,6 @@ pub(super) fn parse(page: &str) -> Result<Vec<Section>> {
 
     sections.retain(|section| section.title != INTRODUCTION && section.title != RECIPES);
     Ok(sections)
-}
-
-/// Returns the block that `reference` names by starting with `N of [TITLE]`.
-fn referenced_block(sections: &[Section], reference: &str) -> Option<String> {
-    let (number, link) = reference.split_once(" of [")?;
-    let (title, _) = link.split_once(']')?;
-    let section = sections.iter().find(|section| section.title == title)?;
-    section.blocks.get(number.parse::<usize>().ok()?.checked_sub(1)?).cloned()
 }
 
 #[cfg(test)]
@@ -77,12 +63,5 @@ mod tests {
         assert_eq!(sections[0].blocks, ["ls\n"]);
         assert!(parse("## A\n```\nls\n```\n").is_err());
         assert!(parse("## Elections, locks and partitions\n```sh\nls\n```\n").is_err());
-    }
-
-    #[test]
-    fn a_step_can_refer_to_an_earlier_procedure() {
-        let page = "## A\n```sh\nls\n```\n```sh\npwd\n```\n## B\n1. Carry out step";
-        assert_eq!(parse(&format!("{page} 2 of [A](#a).")).unwrap()[1].blocks, ["pwd\n"]);
-        assert!(parse(&format!("{page} 3 of [A](#a).")).is_err());
     }
 }
