@@ -47,12 +47,12 @@
  * [27] Partitioners, which assign each item to one live member of a group at a time.
  * [28] FIFO and priority queues that deliver each item to one consumer.
  * [29] Locking queues, which keep each item until a consumer completes it.
- * [30] Task queues, in which every task ends with one result or one dead letter.
+ * [30] Task queues, in which every job ends with one result or one dead letter.
  * [31] Retention of the results and dead letters of a task queue.
- * [32] Schedules that submit tasks to a task queue at recurring times.
- * [33] Claims, which let clients take tasks from a task queue without a master.
- * [34] Masters, which assign the tasks of a task queue to workers.
- * [35] Workers, which process the tasks that a master assigns to them.
+ * [32] Schedules that submit jobs to a task queue at recurring times.
+ * [33] Claims, which let clients take jobs from a task queue without a master.
+ * [34] Masters, which assign the jobs of a task queue to workers.
+ * [35] Workers, which process the jobs that a master assigns to them.
  *
  * The following rules apply to every function unless its documentation states otherwise.
  *
@@ -355,13 +355,13 @@ enum {
     PINFOLD_ELECTION_LAYOUT_KAZOO = 3
 };
 
-/** The strategy that a master uses to choose a worker for a task. Values are int32_t. */
+/** The strategy that a master uses to choose a worker for a job. Values are int32_t. */
 enum {
     /** Chooses the worker with the lowest load relative to its capacity. */
     PINFOLD_ASSIGNMENT_STRATEGY_LEAST_LOADED = 0,
     /** Chooses each worker in turn, in order of ID. */
     PINFOLD_ASSIGNMENT_STRATEGY_ROUND_ROBIN = 1,
-    /** Lets the application choose. The master emits a `worker_wanted` event for each task, and
+    /** Lets the application choose. The master emits a `worker_wanted` event for each job, and
      * the application responds by calling `master_assign`. */
     PINFOLD_ASSIGNMENT_STRATEGY_OWN = 2
 };
@@ -369,11 +369,11 @@ enum {
 /** The policy for scheduled runs that were missed. A run is missed if no master is available
  * when it is due or during the following minute. Values are int32_t. */
 enum {
-    /** Submits a single task for the most recent missed run. */
+    /** Submits a single job for the most recent missed run. */
     PINFOLD_MISSED_TIMES_ONCE = 0,
-    /** Submits a task for each missed run, up to the 1,000 most recent. */
+    /** Submits a job for each missed run, up to the 1,000 most recent. */
     PINFOLD_MISSED_TIMES_ALL = 1,
-    /** Submits no tasks for missed runs. */
+    /** Submits no jobs for missed runs. */
     PINFOLD_MISSED_TIMES_SKIP = 2
 };
 
@@ -453,7 +453,7 @@ enum {
 enum {
     /** This candidate lost leadership. Stop acting as the leader immediately. */
     PINFOLD_RECIPE_EVENT_LEADERSHIP_LOST = 1,
-    /** This client lost a lock, lease, queue item, group membership or place in a double
+    /** This client lost a lock, permit, queue item, group membership or place in a double
      * barrier. Stop the work that depends on it immediately. */
     PINFOLD_RECIPE_EVENT_LOST = 2,
     /** The leader changed. `data` is the new leader's data and `token` is its fencing token.
@@ -465,25 +465,25 @@ enum {
     PINFOLD_RECIPE_EVENT_MASTER_DEPOSED = 11,
     /** A worker registered. */
     PINFOLD_RECIPE_EVENT_WORKER_JOINED = 12,
-    /** A worker stopped or lost its session. Its tasks are reassigned to other workers. */
+    /** A worker stopped or lost its session. Its jobs are reassigned to other workers. */
     PINFOLD_RECIPE_EVENT_WORKER_LEFT = 13,
-    /** A task was assigned to a worker. */
+    /** A job was assigned to a worker. */
     PINFOLD_RECIPE_EVENT_TASK_ASSIGNED = 14,
-    /** A task was taken back from a worker that left or missed a deadline. */
+    /** A job was taken back from a worker that left or missed a deadline. */
     PINFOLD_RECIPE_EVENT_TASK_REASSIGNED = 15,
-    /** The result of a task was committed. */
+    /** The result of a job was committed. */
     PINFOLD_RECIPE_EVENT_TASK_COMPLETED = 16,
-    /** A task failed permanently and became a dead letter. */
+    /** A job failed permanently and became a dead letter. */
     PINFOLD_RECIPE_EVENT_TASK_DEAD = 17,
-    /** A worker reported progress on a task. `data` is the report. */
+    /** A worker reported progress on a job. `data` is the report. */
     PINFOLD_RECIPE_EVENT_TASK_PROGRESS = 18,
     /** The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a
      * JSON object with the fields `task`, `priority`, `attempt`, `needs`, `size` and `workers`.
      * Each element of `workers` has the fields `worker`, `load`, `capacity` and `abilities`. */
     PINFOLD_RECIPE_EVENT_WORKER_WANTED = 19,
-    /** A task was assigned to this worker. Process the task, then complete it or fail it. */
+    /** A job was assigned to this worker. Process the job, then complete it or fail it. */
     PINFOLD_RECIPE_EVENT_ASSIGNED = 20,
-    /** A task was taken away from this worker. Stop working on the task. */
+    /** A job was taken away from this worker. Stop working on the job. */
     PINFOLD_RECIPE_EVENT_REVOKED = 21,
     /** The recipe's session has ended or may be about to expire. All of the recipe's work has
      * been revoked. A watch on results or progress emits this event for any error that ends it,
@@ -491,7 +491,7 @@ enum {
     PINFOLD_RECIPE_EVENT_SESSION_LOST = 22,
     /** The recipe resumed in a new session. */
     PINFOLD_RECIPE_EVENT_SESSION_RENEWED = 23,
-    /** This worker failed an attempt at a task. `reason` describes the failure and `payload` is
+    /** This worker failed an attempt at a job. `reason` describes the failure and `payload` is
      * the stack trace. */
     PINFOLD_RECIPE_EVENT_TASK_FAILED = 24,
     /** `member` joined the group with `data` and `capacity`. */
@@ -983,7 +983,7 @@ typedef struct pinfold_client_options_t {
     /**
      * How long the application may be unresponsive, in milliseconds. If the event loop does not
      * run or no callback returns within this time, the client abandons its session so that other
-     * clients can acquire its locks, leadership and tasks. 0 disables the check. Defaults to 0.
+     * clients can acquire its locks, leadership and jobs. 0 disables the check. Defaults to 0.
      */
     uint32_t host_silence_ms;
     /**
@@ -1051,8 +1051,8 @@ typedef struct pinfold_server_options_t {
 } pinfold_server_options_t;
 
 /**
- * Options that control the scheduling, retries and deadlines of a task. The leading master
- * enforces the deadlines. In a queue without a master, the clients that claim tasks enforce them.
+ * Options that control the scheduling, retries and deadlines of a job. The leading master
+ * enforces the deadlines. In a queue without a master, the clients that claim jobs enforce them.
  * Initialize the struct with `pinfold_submit_options_init`, then override the fields that you
  * need. Strings and lists must stay valid until the call that takes the options returns. Future
  * versions only add fields at the end.
@@ -1061,7 +1061,7 @@ typedef struct pinfold_submit_options_t {
     /** The size of this struct in the caller's header, in bytes. The init function sets it. */
     size_t size;
     /**
-     * The maximum number of attempts before the task becomes a dead letter. 0 uses the master's
+     * The maximum number of attempts before the job becomes a dead letter. 0 uses the master's
      * setting, or 3 in a queue without a master.
      */
     uint32_t max_attempts;
@@ -1074,60 +1074,60 @@ typedef struct pinfold_submit_options_t {
      * longer initial delay replaces it.
      */
     int64_t max_backoff_ms;
-    /** The time after submission before the task can be assigned, in milliseconds. */
+    /** The time after submission before the job can be assigned, in milliseconds. */
     int64_t delay_ms;
     /**
-     * The earliest time at which the task can be assigned, in milliseconds since the Unix epoch.
-     * 0 sets no such time.
+     * The earliest time at which the job can be assigned, in milliseconds since the Unix epoch. 0
+     * sets no such time.
      */
     int64_t not_before_ms;
     /**
-     * The priority of the task. Higher priorities are assigned first, and tasks of equal priority
-     * are assigned oldest first. Low-priority tasks are never starved indefinitely.
+     * The priority of the job. Higher priorities are assigned first, and jobs of equal priority
+     * are assigned oldest first. Low-priority jobs are never starved indefinitely.
      */
     int32_t priority;
     /**
-     * The abilities that the task requires. Only a worker that has all of them receives the task.
+     * The abilities that the job requires. Only a worker that has all of them receives the job.
      * NULL with count 0 means an empty list.
      */
     const char *const *needs;
     /** The number of elements in `needs`. */
     size_t need_count;
     /**
-     * An idempotency key. While a task with this key is waiting or assigned, or its result or
-     * dead letter is kept, submitting with the same key returns that task. If empty, the task has
-     * no key. NULL is treated as an empty string.
+     * An idempotency key. While a job with this key is waiting or assigned, or its result or dead
+     * letter is kept, submitting with the same key returns that job. If empty, the job has no
+     * key. NULL is treated as an empty string.
      */
     const char *key;
     /**
-     * How long the task may wait for a worker once it is due, in milliseconds. After this time it
+     * How long the job may wait for a worker once it is due, in milliseconds. After this time it
      * becomes a dead letter. 0 means no limit.
      */
     int64_t schedule_to_start_ms;
     /**
-     * The time limit for one attempt, in milliseconds. After this time the task is revoked and
-     * the attempt counts as failed. With 0, the task stays assigned for as long as its worker is
+     * The time limit for one attempt, in milliseconds. After this time the job is revoked and the
+     * attempt counts as failed. With 0, the job stays assigned for as long as its worker is
      * alive.
      */
     int64_t start_to_close_ms;
     /**
-     * The maximum time between progress reports, in milliseconds. After this time the task is
+     * The maximum time between progress reports, in milliseconds. After this time the job is
      * revoked and the attempt counts as failed. With 0, a hung worker is not detected.
      */
     int64_t heartbeat_ms;
     /**
-     * The name of the handler for the task. Only a worker that has a handler with this name
-     * receives the task. If empty, the unnamed handler is used. NULL is treated as an empty
+     * The name of the handler for the job. Only a worker that has a handler with this name
+     * receives the job. If empty, the unnamed handler is used. NULL is treated as an empty
      * string.
      */
     const char *name;
     /**
-     * The key for `max_running` and `max_starts`. Tasks with the same key share these limits,
-     * which the master enforces across all workers. If empty, the task's name is the key. NULL is
+     * The key for `max_running` and `max_starts`. Jobs with the same key share these limits,
+     * which the master enforces across all workers. If empty, the job's name is the key. NULL is
      * treated as an empty string.
      */
     const char *limit_key;
-    /** The maximum number of tasks with the same `limit_key` that run at once. 0 means no limit. */
+    /** The maximum number of jobs with the same `limit_key` that run at once. 0 means no limit. */
     uint32_t max_running;
     /**
      * The maximum number of attempts with the same `limit_key` that start within any `period_ms`.
@@ -1137,7 +1137,7 @@ typedef struct pinfold_submit_options_t {
     /** The period of `max_starts`, in milliseconds. The two options must be set together. */
     int64_t period_ms;
     /**
-     * Strings that the queue keeps with the task and never reads, such as a request ID. They take
+     * Strings that the queue keeps with the job and never reads, such as a request ID. They take
      * at most 4,096 bytes as JSON. A name must not be empty or contain `=`. Each element has the
      * form `name=value`.
      */
@@ -1145,7 +1145,7 @@ typedef struct pinfold_submit_options_t {
     /** The number of elements in `metadata`. */
     size_t metadata_count;
     /**
-     * Makes the submission fail with `PINFOLD_ERR_QUEUE_FULL` if more than this number of tasks
+     * Makes the submission fail with `PINFOLD_ERR_QUEUE_FULL` if more than this number of jobs
      * would be waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no
      * limit.
      */
@@ -1153,50 +1153,50 @@ typedef struct pinfold_submit_options_t {
     /** Reserved. The library ignores this field. */
     int32_t reserved_after_max_waiting;
     /**
-     * The age at which the master deletes this task's result, in milliseconds. 0 uses the
-     * master's `keep_results_ms`, and -1 keeps the result forever.
+     * The age at which the master deletes this job's result, in milliseconds. 0 uses the master's
+     * `keep_results_ms`, and -1 keeps the result forever.
      */
     int64_t keep_result_ms;
     /** The largest fraction by which each retry delay is shortened at random, from 0 to 1. */
     double backoff_jitter;
     /**
-     * How long an earlier task with the same `key` prevents a new one: until it is `started`,
+     * How long an earlier job with the same `key` prevents a new one: until it is `started`,
      * `finished` or `deleted`. The default is `deleted`, or `started` with `replace`. NULL is
      * treated as an empty string.
      */
     const char *key_until;
     /**
-     * Whether to replace the payload, the delay and the other options of the task with the same
-     * `key`, if that task has not started.
+     * Whether to replace the payload, the delay and the other options of the job with the same
+     * `key`, if that job has not started.
      */
     int32_t replace;
     /** Reserved. The library ignores this field. */
     int32_t reserved_after_replace;
     /**
-     * The IDs of up to 10,000 tasks of the same queue that must be done before this task starts.
-     * If one of them fails or is cancelled, this task fails and names it. NULL with count 0 means
-     * an empty list.
+     * The IDs of up to 10,000 jobs of the same queue that must be done before this job starts. If
+     * one of them fails or is cancelled, this job fails and names it. NULL with count 0 means an
+     * empty list.
      */
     const char *const *after;
     /** The number of elements in `after`. */
     size_t after_count;
     /**
-     * The name of a handler for which a task is submitted when this task becomes a dead letter,
+     * The name of a handler for which a job is submitted when this job becomes a dead letter,
      * whatever the cause. Its payload describes the failure in JSON. NULL is treated as an empty
      * string.
      */
     const char *on_failure;
     /**
-     * Whether the last attempt may share a process under `pinfold work --concurrency`. A task
-     * with only one attempt then fails if that process ends because of another task.
+     * Whether the last attempt may share a process under `pinfold work --concurrency`. A job with
+     * only one attempt then fails if that process ends because of another job.
      */
     int32_t share_last_attempt;
     /** Reserved. The library ignores this field. */
     int32_t reserved_after_share_last_attempt;
     /**
      * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have
-     * waiting tasks take turns. Each name's keyless tasks share a turn. NULL is treated as an
-     * empty string.
+     * waiting jobs take turns. Each name's keyless jobs share a turn. NULL is treated as an empty
+     * string.
      */
     const char *fairness_key;
 } pinfold_submit_options_t;
@@ -2992,7 +2992,7 @@ const char *pinfold_reply_result_child(const pinfold_reply_t *reply,
  * =============================================================================================== */
 
 /**
- * The state of the task, one of `waiting`, `assigned`, `done` or `dead`. NULL for other replies.
+ * The state of the job, one of `waiting`, `assigned`, `done` or `dead`. NULL for other replies.
  * The string is valid until the reply is freed.
  */
 const char *pinfold_reply_state(const pinfold_reply_t *reply);
@@ -3024,7 +3024,7 @@ int64_t pinfold_recipe_event_mzxid(const pinfold_recipe_event_t *event);
 int64_t pinfold_recipe_event_ephemeral_owner(const pinfold_recipe_event_t *event);
 
 /**
- * The name of the task's handler, if it has one. Set for `assigned`. An empty string for other
+ * The name of the job's handler, if it has one. Set for `assigned`. An empty string for other
  * events.
  */
 const char *pinfold_recipe_event_name(const pinfold_recipe_event_t *event);
@@ -3153,7 +3153,7 @@ pinfold_status_t pinfold_server_restore_link(pinfold_server_t *server, int64_t s
 
 /**
  * Moves the server's wall clock forward or backward. This affects znode timestamps and TTLs, and
- * task schedules follow within a minute. Session timeouts are not affected.
+ * job schedules follow within a minute. Session timeouts are not affected.
  *
  * - `by_ms`: The amount to move the clock by, in milliseconds. A negative amount moves it
  *   backward.
@@ -3979,12 +3979,12 @@ pinfold_status_t pinfold_read_write_lock_participants_async(pinfold_client_t *cl
                                                             pinfold_destroy_fn destroy);
 
 /**
- * Acquires one lease from a semaphore. A waiting client that crashes keeps its place until its
- * session expires, and ties up one lease. Later clients acquire the other free leases within a
+ * Acquires one permit from a semaphore. A waiting client that crashes keeps its place until its
+ * session expires, and ties up one permit. Later clients acquire the other free permits within a
  * fifth of their session timeout. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
- * - `permits`: The number of leases that can be held at the same time. Must be at least 1, and
+ * - `permits`: The number of permits that can be held at the same time. Must be at least 1, and
  *   all clients must use the same value.
  * - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
  *   with length 0 means empty data.
@@ -4026,12 +4026,12 @@ pinfold_status_t pinfold_semaphore_acquire_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Acquires one lease from a semaphore. A waiting client that crashes keeps its place until its
- * session expires, and ties up one lease. Later clients acquire the other free leases within a
+ * Acquires one permit from a semaphore. A waiting client that crashes keeps its place until its
+ * session expires, and ties up one permit. Later clients acquire the other free permits within a
  * fifth of their session timeout. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
- * - `permits`: The number of leases that can be held at the same time. Must be at least 1, and
+ * - `permits`: The number of permits that can be held at the same time. Must be at least 1, and
  *   all clients must use the same value.
  * - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
  *   with length 0 means empty data.
@@ -4078,10 +4078,10 @@ pinfold_status_t pinfold_semaphore_acquire_remove_when_empty_async(pinfold_clien
                                                                    pinfold_destroy_fn destroy);
 
 /**
- * Returns the lease holders, followed by the waiting clients in order.
+ * Returns the permit holders, followed by the waiting clients in order.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
- * - `permits`: The number of leases that can be held at the same time. Must be at least 1, and
+ * - `permits`: The number of permits that can be held at the same time. Must be at least 1, and
  *   all clients must use the same value.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_item_count`,
@@ -4109,8 +4109,8 @@ pinfold_status_t pinfold_semaphore_participants_async(pinfold_client_t *client,
                                                       pinfold_destroy_fn destroy);
 
 /**
- * Applies a list of operations atomically, but only if this client still holds the lock, lease or
- * leadership. The ownership check is part of the same multi. The call fails with
+ * Applies a list of operations atomically, but only if this client still holds the lock, permit
+ * or leadership. The ownership check is part of the same multi. The call fails with
  * `PINFOLD_ERR_CLAIM_LOST` if the hold was lost, and with `PINFOLD_ERR_INVALID_HANDLE` if it was
  * released.
  *
@@ -4143,7 +4143,7 @@ pinfold_status_t pinfold_hold_write_async(pinfold_client_t *client,
                                           pinfold_destroy_fn destroy);
 
 /**
- * Releases a lock or lease. Once the call completes, the next waiting client can acquire it.
+ * Releases a lock or permit. Once the call completes, the next waiting client can acquire it.
  * Releasing it again does nothing.
  *
  * - `recipe`: The handle of the running recipe.
@@ -5712,15 +5712,15 @@ pinfold_status_t pinfold_locking_queue_length_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [30] Task queues, in which every task ends with one result or one dead letter.
+ * [30] Task queues, in which every job ends with one result or one dead letter.
  * =============================================================================================== */
 
 /**
- * Submits a task and returns its ID. A lost response never causes a duplicate. If the call cannot
- * tell whether it created the task, the outcome of its error is maybe applied.
+ * Submits a job and returns its ID. A lost response never causes a duplicate. If the call cannot
+ * tell whether it created the job, the outcome of its error is maybe applied.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `payload`: The payload of the task, up to 1,000,000 bytes. NULL with length 0 means empty
+ * - `payload`: The payload of the job, up to 1,000,000 bytes. NULL with length 0 means empty
  *   data.
  * - `options`: The task options, or NULL for the defaults.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -5752,11 +5752,11 @@ pinfold_status_t pinfold_task_queue_submit_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Submits several tasks with pipelined requests, and returns their IDs in the order of the
+ * Submits several jobs with pipelined requests, and returns their IDs in the order of the
  * payloads. The `key` option is rejected if there is more than one payload.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `payloads`: The payloads of the tasks, each up to 1,000,000 bytes. NULL with count 0 means an
+ * - `payloads`: The payloads of the jobs, each up to 1,000,000 bytes. NULL with count 0 means an
  *   empty list.
  * - `options`: The task options, or NULL for the defaults.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -5789,12 +5789,12 @@ pinfold_status_t pinfold_task_queue_submit_many_async(pinfold_client_t *client,
                                                       pinfold_destroy_fn destroy);
 
 /**
- * Submits several tasks, each with its own idempotency key, and returns their IDs in the order of
+ * Submits several jobs, each with its own idempotency key, and returns their IDs in the order of
  * the payloads. The call can be repeated without creating duplicates. The `key` option must be
  * empty.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `payloads`: The payloads of the tasks, each up to 1,000,000 bytes. NULL with count 0 means an
+ * - `payloads`: The payloads of the jobs, each up to 1,000,000 bytes. NULL with count 0 means an
  *   empty list.
  * - `keys`: One idempotency key for each payload. Different payloads must have different keys.
  *   NULL with count 0 means an empty list.
@@ -5833,13 +5833,13 @@ pinfold_status_t pinfold_task_queue_submit_many_keyed_async(pinfold_client_t *cl
                                                             pinfold_destroy_fn destroy);
 
 /**
- * Waits until the result of a task is committed, and returns the result. Fails with
- * `PINFOLD_ERR_TASK_FAILED` if the task became a dead letter, and with `PINFOLD_ERR_NO_NODE` if
- * the task does not exist or is deleted. The call continues in a new session if the session
+ * Waits until the result of a job is committed, and returns the result. Fails with
+ * `PINFOLD_ERR_TASK_FAILED` if the job became a dead letter, and with `PINFOLD_ERR_NO_NODE` if
+ * the job does not exist or is deleted. The call continues in a new session if the session
  * expires.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_task`,
  *   `pinfold_reply_attempt`, `pinfold_reply_worker` and `pinfold_reply_data`.
@@ -5867,7 +5867,7 @@ pinfold_status_t pinfold_task_queue_result_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Starts watching for finished tasks. The returned handle emits an event for each existing result
+ * Starts watching for finished jobs. The returned handle emits an event for each existing result
  * and dead letter, and then for each new one. It reads only a limited number of results ahead of
  * the application. If the watch fails, the handle emits `session_lost` and ends.
  *
@@ -5929,7 +5929,7 @@ pinfold_status_t pinfold_task_queue_limit_events_async(pinfold_client_t *client,
                                                        pinfold_destroy_fn destroy);
 
 /**
- * Stops watching the results of a queue or the progress of a task.
+ * Stops watching the results of a queue or the progress of a job.
  *
  * - `recipe`: The handle of the running recipe.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -5956,8 +5956,8 @@ pinfold_status_t pinfold_task_queue_ignore_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Returns the number of waiting, assigned, completed and dead tasks, the number of workers and
- * the ID of the leading master.
+ * Returns the number of waiting, assigned, completed and dead jobs, the number of workers and the
+ * ID of the leading master.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -5982,11 +5982,11 @@ pinfold_status_t pinfold_task_queue_counts_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Returns the state of a task and the outcome of its last attempt. Returns null if the task does
+ * Returns the state of a job and the outcome of its last attempt. Returns null if the job does
  * not exist or its result has been deleted.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_task`,
  *   `pinfold_reply_state`, `pinfold_reply_attempt`, `pinfold_reply_worker`,
@@ -6017,11 +6017,11 @@ pinfold_status_t pinfold_task_queue_status_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Cancels a waiting or assigned task, which becomes a dead letter. If the task is assigned, its
- * worker is notified. Returns false if the task had already finished or does not exist.
+ * Cancels a waiting or assigned job, which becomes a dead letter. If the job is assigned, its
+ * worker is notified. Returns false if the job had already finished or does not exist.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `reason`: The reason to record in the dead letter.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_number`.
@@ -6050,13 +6050,13 @@ pinfold_status_t pinfold_task_queue_cancel_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Starts watching the progress of a task. The returned handle emits the worker's progress reports
- * until the task finishes. A report may be skipped if a newer report quickly replaces it. If the
- * watch fails, for example because the task does not exist, the handle emits `session_lost` and
+ * Starts watching the progress of a job. The returned handle emits the worker's progress reports
+ * until the job finishes. A report may be skipped if a newer report quickly replaces it. If the
+ * watch fails, for example because the job does not exist, the handle emits `session_lost` and
  * ends.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `listener`: Receives the events of the returned handle. Must not be NULL.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.
@@ -6083,11 +6083,11 @@ pinfold_status_t pinfold_task_queue_progress_async(pinfold_client_t *client,
                                                    pinfold_destroy_fn destroy);
 
 /**
- * Returns the latest progress report of a task as a `task_progress` event. Returns null if the
- * task has not reported progress, has finished or does not exist.
+ * Returns the latest progress report of a job as a `task_progress` event. Returns null if the job
+ * has not reported progress, has finished or does not exist.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_figure` ("kind"),
  *   `pinfold_reply_task`, `pinfold_reply_worker`, `pinfold_reply_data`, `pinfold_reply_attempt`,
@@ -6119,7 +6119,7 @@ pinfold_status_t pinfold_task_queue_last_progress_async(pinfold_client_t *client
                                                         pinfold_destroy_fn destroy);
 
 /**
- * Pauses a queue. No tasks are assigned or claimed until the queue is resumed.
+ * Pauses a queue. No jobs are assigned or claimed until the queue is resumed.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -6193,8 +6193,8 @@ pinfold_status_t pinfold_task_queue_is_paused_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /**
- * Stops assigning new tasks to a worker until it is resumed. The worker continues its current
- * tasks. The pause also applies to any later worker with the same ID.
+ * Stops assigning new jobs to a worker until it is resumed. The worker continues its current
+ * jobs. The pause also applies to any later worker with the same ID.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `worker`: The ID of the worker.
@@ -6224,7 +6224,7 @@ pinfold_status_t pinfold_task_queue_pause_worker_async(pinfold_client_t *client,
                                                        pinfold_destroy_fn destroy);
 
 /**
- * Resumes assigning tasks to a paused worker.
+ * Resumes assigning jobs to a paused worker.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `worker`: The ID of the worker.
@@ -6254,7 +6254,7 @@ pinfold_status_t pinfold_task_queue_resume_worker_async(pinfold_client_t *client
                                                         pinfold_destroy_fn destroy);
 
 /**
- * Pauses a worker and waits until it has no assigned tasks or is not registered.
+ * Pauses a worker and waits until it has no assigned jobs or is not registered.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `worker`: The ID of the worker.
@@ -6285,7 +6285,7 @@ pinfold_status_t pinfold_task_queue_drain_worker_async(pinfold_client_t *client,
                                                        pinfold_destroy_fn destroy);
 
 /**
- * Waits until the queue has no waiting or assigned tasks, and returns the task counts.
+ * Waits until the queue has no waiting or assigned jobs, and returns the job counts.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -6312,7 +6312,7 @@ pinfold_status_t pinfold_task_queue_drain_async(pinfold_client_t *client,
                                                 pinfold_destroy_fn destroy);
 
 /**
- * Returns the depth of a queue, the age of its oldest waiting task and its latency statistics.
+ * Returns the depth of a queue, the age of its oldest waiting job and its latency statistics.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -6347,11 +6347,11 @@ pinfold_status_t pinfold_task_queue_metrics_async(pinfold_client_t *client,
  * =============================================================================================== */
 
 /**
- * Returns the dead letters of a task queue, oldest task first.
+ * Returns the dead letters of a task queue, oldest job first.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `after`: A task ID for pagination. Only dead letters of later tasks are returned. If empty,
- *   the list starts at the oldest task.
+ * - `after`: A job ID for pagination. Only dead letters of later jobs are returned. If empty, the
+ *   list starts at the oldest job.
  * - `limit`: The maximum number of dead letters to return.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_item_count`,
@@ -6386,11 +6386,11 @@ pinfold_status_t pinfold_task_queue_dead_letters_async(pinfold_client_t *client,
                                                        pinfold_destroy_fn destroy);
 
 /**
- * Returns the dead letters of the given tasks, in the same order. Tasks without a dead letter are
+ * Returns the dead letters of the given jobs, in the same order. Jobs without a dead letter are
  * skipped.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `tasks`: The IDs of the tasks. NULL with count 0 means an empty list.
+ * - `tasks`: The IDs of the jobs. NULL with count 0 means an empty list.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_item_count`,
  *   `pinfold_reply_item`, `pinfold_reply_task`, `pinfold_reply_attempt`, `pinfold_reply_worker`,
@@ -6424,11 +6424,11 @@ pinfold_status_t pinfold_task_queue_dead_letters_of_async(pinfold_client_t *clie
                                                           pinfold_destroy_fn destroy);
 
 /**
- * Resubmits a dead letter as a new task and returns the new task's ID. The dead letter is deleted
+ * Resubmits a dead letter as a new job and returns the new job's ID. The dead letter is deleted
  * in the same multi.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_task`.
  *
@@ -6455,7 +6455,7 @@ pinfold_status_t pinfold_task_queue_replay_async(pinfold_client_t *client,
 
 /**
  * Resubmits the dead letters that have one of the given causes, and returns the IDs of the new
- * tasks.
+ * jobs.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `causes`: The causes to select: `failed`, `vanished`, `deadline`, `cancelled` or
@@ -6488,11 +6488,11 @@ pinfold_status_t pinfold_task_queue_replay_dead_async(pinfold_client_t *client,
                                                       pinfold_destroy_fn destroy);
 
 /**
- * Deletes the result or dead letter of a task, along with its idempotency key. Returns whether a
+ * Deletes the result or dead letter of a job, along with its idempotency key. Returns whether a
  * result or dead letter existed.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_number`.
  */
@@ -6575,25 +6575,24 @@ pinfold_status_t pinfold_task_queue_forget_dead_async(pinfold_client_t *client,
                                                       pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [32] Schedules that submit tasks to a task queue at recurring times.
+ * [32] Schedules that submit jobs to a task queue at recurring times.
  * =============================================================================================== */
 
 /**
  * Adds a schedule that is timed by either `cron` or `every_ms`. The leading master submits one
- * task each time the schedule is due. Adding an identical schedule again has no effect, and a
- * different definition replaces the existing schedule of that name. Scheduled tasks cannot use
- * the `delay_ms`, `not_before_ms` or `key` options.
+ * job each time the schedule is due. Adding an identical schedule again has no effect, and a
+ * different definition replaces the existing schedule of that name. Scheduled jobs cannot use the
+ * `delay_ms`, `not_before_ms` or `key` options.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.
- * - `payload`: The payload of each task, up to 500,000 bytes. NULL with length 0 means empty
- *   data.
+ * - `payload`: The payload of each job, up to 500,000 bytes. NULL with length 0 means empty data.
  * - `cron`: A cron expression with five fields (minute, hour, day of month, month and day of
  *   week), or one of `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`. Leave this empty
  *   when using `every_ms`.
  * - `zone`: The time zone for `cron`, such as `Europe/Berlin`. If empty, the schedule uses UTC.
- * - `every_ms`: The interval between tasks, in milliseconds. Must be at least 100, or 0 when
- *   using `cron`.
+ * - `every_ms`: The interval between jobs, in milliseconds. Must be at least 100, or 0 when using
+ *   `cron`.
  * - `missed`: The policy for runs that were missed because no master was available. Takes a
  *   `PINFOLD_MISSED_TIMES_*` value.
  * - `options`: The task options, or NULL for the defaults.
@@ -6637,20 +6636,19 @@ pinfold_status_t pinfold_schedule_add_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /**
- * Adds a schedule that skips a run while the task of its previous run is waiting, running or
+ * Adds a schedule that skips a run while the job of its previous run is waiting, running or
  * waiting for a retry. A skipped run is not made up for later. In all other respects, the
  * schedule is like any other.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.
- * - `payload`: The payload of each task, up to 500,000 bytes. NULL with length 0 means empty
- *   data.
+ * - `payload`: The payload of each job, up to 500,000 bytes. NULL with length 0 means empty data.
  * - `cron`: A cron expression with five fields (minute, hour, day of month, month and day of
  *   week), or one of `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`. Leave this empty
  *   when using `every_ms`.
  * - `zone`: The time zone for `cron`, such as `Europe/Berlin`. If empty, the schedule uses UTC.
- * - `every_ms`: The interval between tasks, in milliseconds. Must be at least 100, or 0 when
- *   using `cron`.
+ * - `every_ms`: The interval between jobs, in milliseconds. Must be at least 100, or 0 when using
+ *   `cron`.
  * - `missed`: The policy for runs that were missed because no master was available. Takes a
  *   `PINFOLD_MISSED_TIMES_*` value.
  * - `options`: The task options, or NULL for the defaults.
@@ -6763,7 +6761,7 @@ pinfold_status_t pinfold_schedule_list_async(pinfold_client_t *client,
                                              pinfold_destroy_fn destroy);
 
 /**
- * Removes a schedule and returns whether it existed. Tasks that were already submitted are not
+ * Removes a schedule and returns whether it existed. Jobs that were already submitted are not
  * affected.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
@@ -6793,7 +6791,7 @@ pinfold_status_t pinfold_schedule_remove_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /**
- * Pauses a schedule. The master submits no tasks for the schedule until it is resumed.
+ * Pauses a schedule. The master submits no jobs for the schedule until it is resumed.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.
@@ -6853,8 +6851,8 @@ pinfold_status_t pinfold_schedule_resume_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /**
- * Submits the schedule's task immediately, in addition to the regular runs, and returns the
- * task's ID.
+ * Submits the schedule's job immediately, in addition to the regular runs, and returns the job's
+ * ID.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.
@@ -6883,19 +6881,19 @@ pinfold_status_t pinfold_schedule_run_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [33] Claims, which let clients take tasks from a task queue without a master.
+ * [33] Claims, which let clients take jobs from a task queue without a master.
  * =============================================================================================== */
 
 /**
- * Waits until a task is available and claims it, without involving a master. The returned handle
- * emits a `revoked` event if this client loses the task.
+ * Waits until a job is available and claims it, without involving a master. The returned handle
+ * emits a `revoked` event if this client loses the job.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `worker`: The worker ID to claim under, which must be unique among live workers. If another
  *   client is using the ID, the call waits until that client is gone. If empty, a unique ID is
  *   generated.
- * - `abilities`: The abilities of this worker, which are matched against each task's `needs`.
- *   Include `resize()`, for example, to accept tasks named `resize`. NULL with count 0 means an
+ * - `abilities`: The abilities of this worker, which are matched against each job's `needs`.
+ *   Include `resize()`, for example, to accept jobs named `resize`. NULL with count 0 means an
  *   empty list.
  * - `listener`: Receives the events of the returned handle. May be NULL.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -6932,10 +6930,10 @@ pinfold_status_t pinfold_task_queue_claim_async(pinfold_client_t *client,
                                                 pinfold_destroy_fn destroy);
 
 /**
- * Commits the result of a claimed task. A task's result is committed at most once.
+ * Commits the result of a claimed job. A job's result is committed at most once.
  *
  * - `recipe`: The handle of the running recipe.
- * - `result`: The result of the task, up to 1,000,000 bytes. NULL with length 0 means empty data.
+ * - `result`: The result of the job, up to 1,000,000 bytes. NULL with length 0 means empty data.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
@@ -6964,12 +6962,12 @@ pinfold_status_t pinfold_claim_complete_async(pinfold_client_t *client,
                                               pinfold_destroy_fn destroy);
 
 /**
- * Reports that a claimed task failed. The task is retried until it runs out of attempts, and then
+ * Reports that a claimed job failed. The job is retried until it runs out of attempts, and then
  * becomes a dead letter that records the reason.
  *
  * - `recipe`: The handle of the running recipe.
  * - `reason`: A description of the failure.
- * - `retryable`: Whether another attempt could succeed. If false, the task becomes a dead letter
+ * - `retryable`: Whether another attempt could succeed. If false, the job becomes a dead letter
  *   immediately.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
@@ -6999,12 +6997,12 @@ pinfold_status_t pinfold_claim_fail_async(pinfold_client_t *client,
                                           pinfold_destroy_fn destroy);
 
 /**
- * Reports that a claimed task failed. The task is retried until it runs out of attempts, and then
+ * Reports that a claimed job failed. The job is retried until it runs out of attempts, and then
  * becomes a dead letter that records the reason.
  *
  * - `recipe`: The handle of the running recipe.
  * - `reason`: A description of the failure.
- * - `retryable`: Whether another attempt could succeed. If false, the task becomes a dead letter
+ * - `retryable`: Whether another attempt could succeed. If false, the job becomes a dead letter
  *   immediately.
  * - `trace`: A stack trace to record in the log and in the dead letter. The dead letter keeps up
  *   to 8 KiB of the trace.
@@ -7038,7 +7036,7 @@ pinfold_status_t pinfold_claim_fail_trace_async(pinfold_client_t *client,
                                                 pinfold_destroy_fn destroy);
 
 /**
- * Returns a claimed task to the queue without counting the attempt.
+ * Returns a claimed job to the queue without counting the attempt.
  *
  * - `recipe`: The handle of the running recipe.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -7065,7 +7063,7 @@ pinfold_status_t pinfold_claim_release_async(pinfold_client_t *client,
                                              pinfold_destroy_fn destroy);
 
 /**
- * Reports progress on a claimed task. Frequent reports are coalesced, and only the newest one is
+ * Reports progress on a claimed job. Frequent reports are coalesced, and only the newest one is
  * written.
  *
  * - `recipe`: The handle of the running recipe.
@@ -7098,18 +7096,18 @@ pinfold_status_t pinfold_claim_progress_async(pinfold_client_t *client,
                                               pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [34] Masters, which assign the tasks of a task queue to workers.
+ * [34] Masters, which assign the jobs of a task queue to workers.
  * =============================================================================================== */
 
 /**
  * Starts a master, which campaigns for leadership of a task queue. While it is the leader, the
- * master assigns waiting tasks to workers. The master runs until it is stopped, and the returned
+ * master assigns waiting jobs to workers. The master runs until it is stopped, and the returned
  * handle emits events about its activity.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `id`: The ID of this master. If empty, a unique ID is generated.
- * - `max_attempts`: The maximum number of attempts for tasks that do not set their own limit.
- * - `strategy`: The strategy for choosing a worker for each task. Takes a
+ * - `max_attempts`: The maximum number of attempts for jobs that do not set their own limit.
+ * - `strategy`: The strategy for choosing a worker for each job. Takes a
  *   `PINFOLD_ASSIGNMENT_STRATEGY_*` value.
  * - `keep_results_ms`: The age at which the master deletes a result, in milliseconds. 0 keeps
  *   results forever.
@@ -7152,14 +7150,14 @@ pinfold_status_t pinfold_master_start_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /**
- * Chooses the worker for a task, in response to a `worker_wanted` event from a master that uses
+ * Chooses the worker for a job, in response to a `worker_wanted` event from a master that uses
  * the `own` strategy. It is safe to respond late. If the worker has left or is full by then, the
- * master emits the event again. If the task is gone, the call has no effect.
+ * master emits the event again. If the job is gone, the call has no effect.
  *
  * - `recipe`: The handle of the running recipe.
- * - `task`: The ID of the task.
- * - `worker`: The ID of one of the workers listed in the event. If empty, the task waits until
- *   one of those workers changes or a new worker becomes available.
+ * - `task`: The ID of the job.
+ * - `worker`: The ID of one of the workers listed in the event. If empty, the job waits until one
+ *   of those workers changes or a new worker becomes available.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
@@ -7216,20 +7214,20 @@ pinfold_status_t pinfold_master_stop_async(pinfold_client_t *client,
                                            pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [35] Workers, which process the tasks that a master assigns to them.
+ * [35] Workers, which process the jobs that a master assigns to them.
  * =============================================================================================== */
 
 /**
- * Registers a worker. The returned handle emits an `assigned` event for each task that the worker
+ * Registers a worker. The returned handle emits an `assigned` event for each job that the worker
  * receives. If a live worker has the same ID, the call waits until that worker is gone.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `id`: The ID of this worker, which must be unique among live workers. If empty, a unique ID
  *   is generated.
- * - `capacity`: The maximum number of tasks that the worker processes at the same time.
- * - `abilities`: The abilities of this worker, which are matched against each task's `needs`. An
- *   entry such as `resize()` declares a handler for tasks named `resize`. A worker with named
- *   handlers receives unnamed tasks only if it also lists `()`. NULL with count 0 means an empty
+ * - `capacity`: The maximum number of jobs that the worker processes at the same time.
+ * - `abilities`: The abilities of this worker, which are matched against each job's `needs`. An
+ *   entry such as `resize()` declares a handler for jobs named `resize`. A worker with named
+ *   handlers receives unnamed jobs only if it also lists `()`. NULL with count 0 means an empty
  *   list.
  * - `listener`: Receives the events of the returned handle. Must not be NULL.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -7265,15 +7263,15 @@ pinfold_status_t pinfold_worker_start_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /**
- * Commits the result of an assigned task. A task's result is committed at most once. If the
- * result is rejected while the worker still owns the task, the attempt fails with the rejection
- * as its reason.
+ * Commits the result of an assigned job. A job's result is committed at most once. If the result
+ * is rejected while the worker still owns the job, the attempt fails with the rejection as its
+ * reason.
  *
  * - `recipe`: The handle of the running recipe.
- * - `task`: The ID of the task.
- * - `result`: The result of the task, up to 1,000,000 bytes. NULL with length 0 means empty data.
+ * - `task`: The ID of the job.
+ * - `result`: The result of the job, up to 1,000,000 bytes. NULL with length 0 means empty data.
  * - `token`: The fencing token from the `assigned` event, which identifies one assignment of the
- *   task. 0 selects the worker's current assignment.
+ *   job. 0 selects the worker's current assignment.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
@@ -7306,15 +7304,15 @@ pinfold_status_t pinfold_worker_complete_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /**
- * Reports that an assigned task failed. The task is retried until it runs out of attempts. The
+ * Reports that an assigned job failed. The job is retried until it runs out of attempts. The
  * worker's handle also emits a `task_failed` event.
  *
  * - `recipe`: The handle of the running recipe.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `reason`: A description of the failure.
  * - `token`: The fencing token from the `assigned` event, which identifies one assignment of the
- *   task. 0 selects the worker's current assignment.
- * - `retryable`: Whether another attempt could succeed. If false, the task becomes a dead letter
+ *   job. 0 selects the worker's current assignment.
+ * - `retryable`: Whether another attempt could succeed. If false, the job becomes a dead letter
  *   immediately.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
@@ -7348,15 +7346,15 @@ pinfold_status_t pinfold_worker_fail_async(pinfold_client_t *client,
                                            pinfold_destroy_fn destroy);
 
 /**
- * Reports that an assigned task failed. The task is retried until it runs out of attempts. The
+ * Reports that an assigned job failed. The job is retried until it runs out of attempts. The
  * worker's handle also emits a `task_failed` event.
  *
  * - `recipe`: The handle of the running recipe.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `reason`: A description of the failure.
  * - `token`: The fencing token from the `assigned` event, which identifies one assignment of the
- *   task. 0 selects the worker's current assignment.
- * - `retryable`: Whether another attempt could succeed. If false, the task becomes a dead letter
+ *   job. 0 selects the worker's current assignment.
+ * - `retryable`: Whether another attempt could succeed. If false, the job becomes a dead letter
  *   immediately.
  * - `trace`: A stack trace to record in the log and in the dead letter. The dead letter keeps up
  *   to 8 KiB of the trace.
@@ -7394,19 +7392,19 @@ pinfold_status_t pinfold_worker_fail_trace_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Reports that an assigned task failed, and sets the delay before its next attempt. The attempt
- * counts, so the task becomes a dead letter if it was the last one. The worker's handle also
- * emits a `task_failed` event.
+ * Reports that an assigned job failed, and sets the delay before its next attempt. The attempt
+ * counts, so the job becomes a dead letter if it was the last one. The worker's handle also emits
+ * a `task_failed` event.
  *
  * - `recipe`: The handle of the running recipe.
- * - `task`: The ID of the task.
- * - `delay_ms`: The delay before the next attempt, in milliseconds. It replaces the task's
+ * - `task`: The ID of the job.
+ * - `delay_ms`: The delay before the next attempt, in milliseconds. It replaces the job's
  *   backoff.
  * - `reason`: A description of the failure.
  * - `trace`: A stack trace to record in the log and in the dead letter. The dead letter keeps up
  *   to 8 KiB of the trace.
  * - `token`: The fencing token from the `assigned` event, which identifies one assignment of the
- *   task. 0 selects the worker's current assignment.
+ *   job. 0 selects the worker's current assignment.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
@@ -7441,12 +7439,12 @@ pinfold_status_t pinfold_worker_retry_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /**
- * Returns an assigned task to the queue for other workers, without counting the attempt.
+ * Returns an assigned job to the queue for other workers, without counting the attempt.
  *
  * - `recipe`: The handle of the running recipe.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `token`: The fencing token from the `assigned` event, which identifies one assignment of the
- *   task. 0 selects the worker's current assignment.
+ *   job. 0 selects the worker's current assignment.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
@@ -7475,14 +7473,14 @@ pinfold_status_t pinfold_worker_release_async(pinfold_client_t *client,
                                               pinfold_destroy_fn destroy);
 
 /**
- * Reports progress on an assigned task. The report also counts as a heartbeat. Frequent reports
+ * Reports progress on an assigned job. The report also counts as a heartbeat. Frequent reports
  * are coalesced, and only the newest one is written.
  *
  * - `recipe`: The handle of the running recipe.
- * - `task`: The ID of the task.
+ * - `task`: The ID of the job.
  * - `data`: Application-defined progress data, up to 16 KiB. NULL with length 0 means empty data.
  * - `token`: The fencing token from the `assigned` event, which identifies one assignment of the
- *   task. 0 selects the worker's current assignment.
+ *   job. 0 selects the worker's current assignment.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.
@@ -7515,8 +7513,8 @@ pinfold_status_t pinfold_worker_progress_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /**
- * Stops accepting new tasks until the worker is resumed. The worker continues its current tasks.
- * The pause is visible to the master once the call completes, but a task that was being assigned
+ * Stops accepting new jobs until the worker is resumed. The worker continues its current jobs.
+ * The pause is visible to the master once the call completes, but a job that was being assigned
  * at that moment may still arrive.
  *
  * - `recipe`: The handle of the running recipe.
@@ -7544,7 +7542,7 @@ pinfold_status_t pinfold_worker_pause_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /**
- * Resumes accepting new tasks.
+ * Resumes accepting new jobs.
  *
  * - `recipe`: The handle of the running recipe.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -7571,8 +7569,8 @@ pinfold_status_t pinfold_worker_resume_async(pinfold_client_t *client,
                                              pinfold_destroy_fn destroy);
 
 /**
- * Stops accepting new tasks, and waits until the current tasks have finished and the worker has
- * unregistered. Do not wait for this call in a task handler, because the handler would wait for
+ * Stops accepting new jobs, and waits until the current jobs have finished and the worker has
+ * unregistered. Do not wait for this call in a handler, because the handler would wait for
  * itself.
  *
  * - `recipe`: The handle of the running recipe.
@@ -7601,7 +7599,7 @@ pinfold_status_t pinfold_worker_drain_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /**
- * Stops the worker and returns its unfinished tasks to the queue without counting their attempts.
+ * Stops the worker and returns its unfinished jobs to the queue without counting their attempts.
  * Succeeds if the worker has already stopped.
  *
  * - `recipe`: The handle of the running recipe.
@@ -7629,12 +7627,12 @@ pinfold_status_t pinfold_worker_stop_async(pinfold_client_t *client,
                                            pinfold_destroy_fn destroy);
 
 /**
- * Stops the worker and returns its unfinished tasks to the queue without counting their attempts.
+ * Stops the worker and returns its unfinished jobs to the queue without counting their attempts.
  * Succeeds if the worker has already stopped.
  *
  * - `recipe`: The handle of the running recipe.
- * - `grace_ms`: How long to wait for the current tasks to finish before stopping, in
- *   milliseconds. The worker accepts no new tasks during this time.
+ * - `grace_ms`: How long to wait for the current jobs to finish before stopping, in milliseconds.
+ *   The worker accepts no new jobs during this time.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
  *   returns.

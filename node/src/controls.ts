@@ -62,7 +62,7 @@ export abstract class Controls {
 
   /**
    * Moves the server's wall clock forward or backward. This affects znode timestamps and TTLs, and
-   * task schedules follow within a minute. Session timeouts are not affected.
+   * job schedules follow within a minute. Session timeouts are not affected.
    * @param byMs The amount to move the clock by, in milliseconds. A negative amount moves it
    * backward.
    */

@@ -332,20 +332,20 @@ export const ELECTION_LAYOUT_NAMES: Record<number, ElectionLayout> = {
   3: "kazoo",
 };
 
-/** The strategy that a master uses to choose a worker for a task. */
+/** The strategy that a master uses to choose a worker for a job. */
 export const AssignmentStrategy = {
   /** Chooses the worker with the lowest load relative to its capacity. */
   LEAST_LOADED: "least_loaded",
   /** Chooses each worker in turn, in order of ID. */
   ROUND_ROBIN: "round_robin",
   /**
-   * Lets the application choose. The master emits a `worker_wanted` event for each task, and the
+   * Lets the application choose. The master emits a `worker_wanted` event for each job, and the
    * application responds by calling `master_assign`.
    */
   OWN: "own",
 } as const;
 
-/** The strategy that a master uses to choose a worker for a task. */
+/** The strategy that a master uses to choose a worker for a job. */
 export type AssignmentStrategy = (typeof AssignmentStrategy)[keyof typeof AssignmentStrategy];
 
 /** @internal Maps each name to its number in the native module. */
@@ -367,11 +367,11 @@ export const ASSIGNMENT_STRATEGY_NAMES: Record<number, AssignmentStrategy> = {
  * is due or during the following minute.
  */
 export const MissedTimes = {
-  /** Submits a single task for the most recent missed run. */
+  /** Submits a single job for the most recent missed run. */
   ONCE: "once",
-  /** Submits a task for each missed run, up to the 1,000 most recent. */
+  /** Submits a job for each missed run, up to the 1,000 most recent. */
   ALL: "all",
-  /** Submits no tasks for missed runs. */
+  /** Submits no jobs for missed runs. */
   SKIP: "skip",
 } as const;
 
@@ -580,8 +580,8 @@ export const RecipeEventKind = {
   /** This candidate lost leadership. Stop acting as the leader immediately. */
   LEADERSHIP_LOST: "leadership_lost",
   /**
-   * This client lost a lock, lease, queue item, group membership or place in a double barrier. Stop
-   * the work that depends on it immediately.
+   * This client lost a lock, permit, queue item, group membership or place in a double barrier.
+   * Stop the work that depends on it immediately.
    */
   LOST: "lost",
   /**
@@ -595,17 +595,17 @@ export const RecipeEventKind = {
   MASTER_DEPOSED: "master_deposed",
   /** A worker registered. */
   WORKER_JOINED: "worker_joined",
-  /** A worker stopped or lost its session. Its tasks are reassigned to other workers. */
+  /** A worker stopped or lost its session. Its jobs are reassigned to other workers. */
   WORKER_LEFT: "worker_left",
-  /** A task was assigned to a worker. */
+  /** A job was assigned to a worker. */
   TASK_ASSIGNED: "task_assigned",
-  /** A task was taken back from a worker that left or missed a deadline. */
+  /** A job was taken back from a worker that left or missed a deadline. */
   TASK_REASSIGNED: "task_reassigned",
-  /** The result of a task was committed. */
+  /** The result of a job was committed. */
   TASK_COMPLETED: "task_completed",
-  /** A task failed permanently and became a dead letter. */
+  /** A job failed permanently and became a dead letter. */
   TASK_DEAD: "task_dead",
-  /** A worker reported progress on a task. `data` is the report. */
+  /** A worker reported progress on a job. `data` is the report. */
   TASK_PROGRESS: "task_progress",
   /**
    * The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a JSON
@@ -613,9 +613,9 @@ export const RecipeEventKind = {
    * element of `workers` has the fields `worker`, `load`, `capacity` and `abilities`.
    */
   WORKER_WANTED: "worker_wanted",
-  /** A task was assigned to this worker. Process the task, then complete it or fail it. */
+  /** A job was assigned to this worker. Process the job, then complete it or fail it. */
   ASSIGNED: "assigned",
-  /** A task was taken away from this worker. Stop working on the task. */
+  /** A job was taken away from this worker. Stop working on the job. */
   REVOKED: "revoked",
   /**
    * The recipe's session has ended or may be about to expire. All of the recipe's work has been
@@ -626,7 +626,7 @@ export const RecipeEventKind = {
   /** The recipe resumed in a new session. */
   SESSION_RENEWED: "session_renewed",
   /**
-   * This worker failed an attempt at a task. `reason` describes the failure and `payload` is the
+   * This worker failed an attempt at a job. `reason` describes the failure and `payload` is the
    * stack trace.
    */
   TASK_FAILED: "task_failed",
@@ -803,7 +803,7 @@ export interface ClientOptions {
   /**
    * How long the application may be unresponsive, in milliseconds. If the event loop does not run
    * or no callback returns within this time, the client abandons its session so that other clients
-   * can acquire its locks, leadership and tasks. 0 disables the check. Default: 0.
+   * can acquire its locks, leadership and jobs. 0 disables the check. Default: 0.
    */
   hostSilenceMs?: number | undefined;
   /**
@@ -904,12 +904,12 @@ export const SERVER_DEFAULTS = {
 };
 
 /**
- * Options that control the scheduling, retries and deadlines of a task. The leading master enforces
- * the deadlines. In a queue without a master, the clients that claim tasks enforce them.
+ * Options that control the scheduling, retries and deadlines of a job. The leading master enforces
+ * the deadlines. In a queue without a master, the clients that claim jobs enforce them.
  */
 export interface SubmitOptions {
   /**
-   * The maximum number of attempts before the task becomes a dead letter. 0 uses the master's
+   * The maximum number of attempts before the job becomes a dead letter. 0 uses the master's
    * setting, or 3 in a queue without a master. Default: 0.
    */
   readonly maxAttempts?: number | undefined;
@@ -925,57 +925,57 @@ export interface SubmitOptions {
    * initial delay replaces it. Default: 60000.
    */
   readonly maxBackoffMs?: bigint | number | undefined;
-  /** The time after submission before the task can be assigned, in milliseconds. Default: 0. */
+  /** The time after submission before the job can be assigned, in milliseconds. Default: 0. */
   readonly delayMs?: bigint | number | undefined;
   /**
-   * The earliest time at which the task can be assigned, in milliseconds since the Unix epoch. 0
+   * The earliest time at which the job can be assigned, in milliseconds since the Unix epoch. 0
    * sets no such time. Default: 0.
    */
   readonly notBeforeMs?: bigint | number | undefined;
   /**
-   * The priority of the task. Higher priorities are assigned first, and tasks of equal priority are
-   * assigned oldest first. Low-priority tasks are never starved indefinitely. Default: 0.
+   * The priority of the job. Higher priorities are assigned first, and jobs of equal priority are
+   * assigned oldest first. Low-priority jobs are never starved indefinitely. Default: 0.
    */
   readonly priority?: number | undefined;
   /**
-   * The abilities that the task requires. Only a worker that has all of them receives the task.
+   * The abilities that the job requires. Only a worker that has all of them receives the job.
    * Default: none.
    */
   readonly needs?: readonly string[] | undefined;
   /**
-   * An idempotency key. While a task with this key is waiting or assigned, or its result or dead
-   * letter is kept, submitting with the same key returns that task. If empty, the task has no key.
+   * An idempotency key. While a job with this key is waiting or assigned, or its result or dead
+   * letter is kept, submitting with the same key returns that job. If empty, the job has no key.
    * Default: none.
    */
   readonly key?: string | undefined;
   /**
-   * How long the task may wait for a worker once it is due, in milliseconds. After this time it
+   * How long the job may wait for a worker once it is due, in milliseconds. After this time it
    * becomes a dead letter. 0 means no limit. Default: 0.
    */
   readonly scheduleToStartMs?: bigint | number | undefined;
   /**
-   * The time limit for one attempt, in milliseconds. After this time the task is revoked and the
-   * attempt counts as failed. With 0, the task stays assigned for as long as its worker is alive.
+   * The time limit for one attempt, in milliseconds. After this time the job is revoked and the
+   * attempt counts as failed. With 0, the job stays assigned for as long as its worker is alive.
    * Default: 0.
    */
   readonly startToCloseMs?: bigint | number | undefined;
   /**
-   * The maximum time between progress reports, in milliseconds. After this time the task is revoked
+   * The maximum time between progress reports, in milliseconds. After this time the job is revoked
    * and the attempt counts as failed. With 0, a hung worker is not detected. Default: 0.
    */
   readonly heartbeatMs?: bigint | number | undefined;
   /**
-   * The name of the handler for the task. Only a worker that has a handler with this name receives
-   * the task. If empty, the unnamed handler is used. Default: none.
+   * The name of the handler for the job. Only a worker that has a handler with this name receives
+   * the job. If empty, the unnamed handler is used. Default: none.
    */
   readonly name?: string | undefined;
   /**
-   * The key for `max_running` and `max_starts`. Tasks with the same key share these limits, which
-   * the master enforces across all workers. If empty, the task's name is the key. Default: none.
+   * The key for `max_running` and `max_starts`. Jobs with the same key share these limits, which
+   * the master enforces across all workers. If empty, the job's name is the key. Default: none.
    */
   readonly limitKey?: string | undefined;
   /**
-   * The maximum number of tasks with the same `limit_key` that run at once. 0 means no limit.
+   * The maximum number of jobs with the same `limit_key` that run at once. 0 means no limit.
    * Default: 0.
    */
   readonly maxRunning?: number | undefined;
@@ -989,17 +989,17 @@ export interface SubmitOptions {
    */
   readonly periodMs?: bigint | number | undefined;
   /**
-   * Strings that the queue keeps with the task and never reads, such as a request ID. They take at
+   * Strings that the queue keeps with the job and never reads, such as a request ID. They take at
    * most 4,096 bytes as JSON. A name must not be empty or contain `=`. Default: none.
    */
   readonly metadata?: Readonly<Record<string, string>> | undefined;
   /**
-   * Makes the submission fail with `QUEUE_FULL` if more than this number of tasks would be waiting
+   * Makes the submission fail with `QUEUE_FULL` if more than this number of jobs would be waiting
    * in the queue. Concurrent submitters can exceed it slightly. 0 means no limit. Default: 0.
    */
   readonly maxWaiting?: number | undefined;
   /**
-   * The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
+   * The age at which the master deletes this job's result, in milliseconds. 0 uses the master's
    * `keep_results_ms`, and -1 keeps the result forever. Default: 0.
    */
   readonly keepResultMs?: bigint | number | undefined;
@@ -1008,33 +1008,33 @@ export interface SubmitOptions {
    */
   readonly backoffJitter?: number | undefined;
   /**
-   * How long an earlier task with the same `key` prevents a new one: until it is `started`,
+   * How long an earlier job with the same `key` prevents a new one: until it is `started`,
    * `finished` or `deleted`. The default is `deleted`, or `started` with `replace`. Default: none.
    */
   readonly keyUntil?: string | undefined;
   /**
-   * Whether to replace the payload, the delay and the other options of the task with the same
-   * `key`, if that task has not started. Default: false.
+   * Whether to replace the payload, the delay and the other options of the job with the same `key`,
+   * if that job has not started. Default: false.
    */
   readonly replace?: boolean | undefined;
   /**
-   * The IDs of up to 10,000 tasks of the same queue that must be done before this task starts. If
-   * one of them fails or is cancelled, this task fails and names it. Default: none.
+   * The IDs of up to 10,000 jobs of the same queue that must be done before this job starts. If one
+   * of them fails or is cancelled, this job fails and names it. Default: none.
    */
   readonly after?: readonly string[] | undefined;
   /**
-   * The name of a handler for which a task is submitted when this task becomes a dead letter,
+   * The name of a handler for which a job is submitted when this job becomes a dead letter,
    * whatever the cause. Its payload describes the failure in JSON. Default: none.
    */
   readonly onFailure?: string | undefined;
   /**
-   * Whether the last attempt may share a process under `pinfold work --concurrency`. A task with
-   * only one attempt then fails if that process ends because of another task. Default: false.
+   * Whether the last attempt may share a process under `pinfold work --concurrency`. A job with
+   * only one attempt then fails if that process ends because of another job. Default: false.
    */
   readonly shareLastAttempt?: boolean | undefined;
   /**
    * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting
-   * tasks take turns. Each name's keyless tasks share a turn. Default: none.
+   * jobs take turns. Each name's keyless jobs share a turn. Default: none.
    */
   readonly fairnessKey?: string | undefined;
 }
@@ -1173,7 +1173,7 @@ export interface WatchEvent {
   toJSON(): Json<WatchEvent>;
 }
 
-/** A client that holds or is waiting for a lock, lease or leadership. */
+/** A client that holds or is waiting for a lock, permit or leadership. */
 export interface Participant {
   /** The data that the participant supplied when it joined. */
   readonly data: Buffer;
@@ -1258,58 +1258,58 @@ export interface QueueItem {
   readonly path: string;
 }
 
-/** The committed result of a task. */
+/** The committed result of a job. */
 export interface TaskResult {
-  /** The ID of the task. */
+  /** The ID of the job. */
   readonly task: string;
   /** The number of the attempt that succeeded, starting at 1. */
   readonly attempt: number;
-  /** The ID of the worker that completed the task. */
+  /** The ID of the worker that completed the job. */
   readonly worker: string;
   /** The result that the worker committed. */
   readonly result: Buffer;
 }
 
-/** The state of a task and the outcome of its last attempt. */
+/** The state of a job and the outcome of its last attempt. */
 export interface TaskStatus {
-  /** The ID of the task. */
+  /** The ID of the job. */
   readonly task: string;
   /** The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`. @hidden */
   readonly place: "waiting" | "assigned" | "done" | "dead";
   /**
-   * The number of the next attempt for a waiting task, the current attempt for an assigned task, or
-   * the last attempt for a finished task.
+   * The number of the next attempt for a waiting job, the current attempt for an assigned job, or
+   * the last attempt for a finished job.
    */
   readonly attempt: number;
   /**
-   * The ID of the worker that is processing or has finished the task, or empty if there is no such
+   * The ID of the worker that is processing or has finished the job, or empty if there is no such
    * worker.
    */
   readonly worker: string;
   /**
-   * The reason why the task became a dead letter or its previous attempt failed, one of `failed`,
+   * The reason why the job became a dead letter or its previous attempt failed, one of `failed`,
    * `vanished`, `deadline`, `cancelled` or `unreadable`. Empty if no attempt has failed.
    */
   readonly cause: "failed" | "vanished" | "deadline" | "cancelled" | "unreadable" | "";
   /** A human-readable description of the failure. */
   readonly reason: string;
   /**
-   * The reason why a waiting task is unassigned: it is not due yet, the queue is paused, or no
-   * registered worker can process it. Empty if the task is only waiting for its turn. For an
-   * assigned task, this is empty once the worker has started it.
+   * The reason why a waiting job is unassigned: it is not due yet, the queue is paused, or no
+   * registered worker can process it. Empty if the job is only waiting for its turn. For an
+   * assigned job, this is empty once the worker has started it.
    */
   readonly waitsFor: string;
-  /** The state of the task, one of `waiting`, `assigned`, `done` or `dead`. */
+  /** The state of the job, one of `waiting`, `assigned`, `done` or `dead`. */
   readonly state?: "waiting" | "assigned" | "done" | "dead";
 }
 
-/** The number of tasks in each state, and the workers and master of a queue. */
+/** The number of jobs in each state, and the workers and master of a queue. */
 export interface QueueCounts {
-  /** The number of tasks that are waiting for a worker. */
+  /** The number of jobs that are waiting for a worker. */
   readonly waiting: number;
-  /** The number of tasks that are assigned to a worker. */
+  /** The number of jobs that are assigned to a worker. */
   readonly assigned: number;
-  /** The number of tasks that have a committed result. */
+  /** The number of jobs that have a committed result. */
   readonly done: number;
   /** The number of dead letters. */
   readonly dead: number;
@@ -1320,15 +1320,15 @@ export interface QueueCounts {
 }
 
 /**
- * The metrics of a task queue. Latencies cover the most recent tasks whose results are still kept,
- * up to 1,000 tasks.
+ * The metrics of a task queue. Latencies cover the most recent jobs whose results are still kept,
+ * up to 1,000 jobs.
  */
 export interface QueueMetrics {
-  /** The number of waiting tasks, including delayed ones. */
+  /** The number of waiting jobs, including delayed ones. */
   readonly waiting: bigint;
-  /** The number of tasks that are assigned to a worker. */
+  /** The number of jobs that are assigned to a worker. */
   readonly assigned: bigint;
-  /** The number of tasks that have a committed result. */
+  /** The number of jobs that have a committed result. */
   readonly done: bigint;
   /** The number of dead letters. */
   readonly dead: bigint;
@@ -1337,13 +1337,12 @@ export interface QueueMetrics {
   /** Whether the queue is paused. */
   readonly isPaused: boolean;
   /**
-   * The longest time for which a waiting task has been due, in milliseconds, or -1 if no task is
-   * due.
+   * The longest time for which a waiting job has been due, in milliseconds, or -1 if no job is due.
    */
   readonly oldestWaitingMs: bigint;
   /**
-   * The number of tasks in the wait time statistics. Wait time runs from submission, or from the
-   * end of the last delay, to the start of the successful attempt.
+   * The number of jobs in the wait time statistics. Wait time runs from submission, or from the end
+   * of the last delay, to the start of the successful attempt.
    */
   readonly waitedCount: bigint;
   /** The mean wait time, in milliseconds. */
@@ -1355,7 +1354,7 @@ export interface QueueMetrics {
   /** The maximum wait time, in milliseconds. */
   readonly waitedMaxMs: bigint;
   /**
-   * The number of tasks in the processing time statistics. Processing time runs from the start of
+   * The number of jobs in the processing time statistics. Processing time runs from the start of
    * the successful attempt to its result.
    */
   readonly workedCount: bigint;
@@ -1372,8 +1371,8 @@ export interface QueueMetrics {
   /** The estimated total size of the dead letters, in bytes. */
   readonly deadBytes: bigint;
   /**
-   * The number of waiting tasks that are not due yet. It is an estimate if more than 10,000 tasks
-   * or 16 MiB are waiting.
+   * The number of waiting jobs that are not due yet. It is an estimate if more than 10,000 jobs or
+   * 16 MiB are waiting.
    */
   readonly delayed?: bigint;
   /**
@@ -1383,29 +1382,29 @@ export interface QueueMetrics {
   toJSON(): Json<QueueMetrics>;
 }
 
-/** The record of a task that failed permanently or was cancelled. */
+/** The record of a job that failed permanently or was cancelled. */
 export interface DeadLetter {
-  /** The ID of the task. */
+  /** The ID of the job. */
   readonly task: string;
-  /** The number of the last attempt, or 0 if the znode was not a valid task record. */
+  /** The number of the last attempt, or 0 if the znode was not a valid job record. */
   readonly attempt: number;
-  /** The ID of the worker that was processing the task, or empty if it was unassigned. */
+  /** The ID of the worker that was processing the job, or empty if it was unassigned. */
   readonly worker: string;
   /**
-   * The reason why the task became a dead letter, one of `failed`, `vanished`, `deadline`,
+   * The reason why the job became a dead letter, one of `failed`, `vanished`, `deadline`,
    * `cancelled` or `unreadable`.
    */
   readonly cause: "failed" | "vanished" | "deadline" | "cancelled" | "unreadable";
   /** A human-readable description of the failure. */
   readonly reason: string;
   /**
-   * The time when the task became a dead letter, in milliseconds since the Unix epoch, or 0 if
+   * The time when the job became a dead letter, in milliseconds since the Unix epoch, or 0 if
    * unknown.
    */
   readonly endedMs: bigint;
   /** The payload that was submitted. */
   readonly payload: Buffer;
-  /** The name of the task's handler, or empty if the task is unnamed. */
+  /** The name of the job's handler, or empty if the job is unnamed. */
   readonly name: string;
   /**
    * The stack trace of the last exception that the handler threw, or empty if none was recorded.
@@ -1420,7 +1419,7 @@ export interface DeadLetter {
   toJSON(): Json<DeadLetter>;
 }
 
-/** A schedule that submits tasks at recurring times. */
+/** A schedule that submits jobs at recurring times. */
 export interface Schedule {
   /** The name of the schedule. */
   readonly name: string;
@@ -1428,7 +1427,7 @@ export interface Schedule {
   readonly cron: string;
   /** The time zone in which the cron expression is evaluated. */
   readonly zone: string;
-  /** The interval between tasks, in milliseconds, or 0 for a cron schedule. */
+  /** The interval between jobs, in milliseconds, or 0 for a cron schedule. */
   readonly everyMs: bigint;
   /** The policy for missed runs, as the name of a `missed_times` value. */
   readonly missed: string;
@@ -1444,7 +1443,7 @@ export interface Schedule {
    * paused.
    */
   readonly nextMs: bigint;
-  /** The payload of each task. */
+  /** The payload of each job. */
   readonly payload: Buffer;
   /** The value of `lastMs` as a `Date`, or null. */
   readonly last: Date | null;
@@ -1457,13 +1456,13 @@ export interface Schedule {
   toJSON(): Json<Schedule>;
 }
 
-/** A task for which the master needs a worker. */
+/** A job for which the master needs a worker. */
 export interface WaitingTask {
-  /** The ID of the task. */
+  /** The ID of the job. */
   readonly task: string;
   /**
-   * The priority of the task, where higher is more urgent. The master has already taken the
-   * priority into account when selecting this task.
+   * The priority of the job, where higher is more urgent. The master has already taken the priority
+   * into account when selecting this job.
    */
   readonly priority: number;
   /** The attempt number, starting at 1. */
@@ -1474,13 +1473,13 @@ export interface WaitingTask {
   readonly size: number;
 }
 
-/** A worker that has spare capacity and the abilities that a task requires. */
+/** A worker that has spare capacity and the abilities that a job requires. */
 export interface FreeWorker {
   /** The ID of the worker. */
   readonly worker: string;
-  /** The number of tasks assigned to the worker, including assignments that are still in flight. */
+  /** The number of jobs assigned to the worker, including assignments that are still in flight. */
   readonly load: number;
-  /** The maximum number of tasks that the worker processes at the same time. */
+  /** The maximum number of jobs that the worker processes at the same time. */
   readonly capacity: number;
   /** The abilities of the worker. */
   readonly abilities: readonly string[];
@@ -1493,17 +1492,17 @@ export interface FreeWorker {
 export interface RecipeEvent {
   /** The type of an event emitted by a running recipe. */
   readonly kind: RecipeEventKind;
-  /** The ID of the task. */
+  /** The ID of the job. */
   readonly task: string;
   /** The ID of the worker or group member. */
   readonly worker: string;
   /**
-   * The data of the event, which depends on its kind. For example, this is the task's payload for
-   * `assigned`, a JSON description of the task for `worker_wanted`, and the stack trace for
+   * The data of the event, which depends on its kind. For example, this is the job's payload for
+   * `assigned`, a JSON description of the job for `worker_wanted`, and the stack trace for
    * `task_failed`.
    */
   readonly payload: Buffer;
-  /** The attempt number of a task, starting at 1, or the capacity of a group member. */
+  /** The attempt number of a job, starting at 1, or the capacity of a group member. */
   readonly attempt: number;
   /**
    * The fencing token, for events such as `master_elected` and `assigned`. Cache and persistent
@@ -1517,7 +1516,7 @@ export interface RecipeEvent {
   /** The path of the znode, for cache and persistent node events. */
   readonly path: string;
   /**
-   * The name of the item for partitioner events, or the name of the task's handler for `assigned`.
+   * The name of the item for partitioner events, or the name of the job's handler for `assigned`.
    */
   readonly item: string;
   /** The ID of the group member. Set for `member_joined`, `member_updated`, `member_left`. */
@@ -1536,7 +1535,7 @@ export interface RecipeEvent {
    * `node_waiting`.
    */
   readonly ephemeralOwner?: bigint;
-  /** The name of the task's handler, if it has one. Set for `assigned`. */
+  /** The name of the job's handler, if it has one. Set for `assigned`. */
   readonly name?: string;
   /** The result, in a watch on results. Set for `task_completed`. */
   readonly result?: Buffer;

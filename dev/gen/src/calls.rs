@@ -13,7 +13,7 @@ const CLIENT: &str = include_str!("calls/client.md.in");
 const RECIPES: &str = include_str!("calls/recipes.md.in");
 
 pub(super) fn outputs() -> Outputs {
-    let client_call = |call: &Operation| section(call, &format!("client_{}", call.name));
+    let client_call = |call: &Operation| section(call.name, call, &format!("client_{}", call.name));
     let client = CLIENT
         .replace("{options}\n", &API.options.iter().map(option_row).collect::<String>())
         .replace("{calls}\n", &API.operations.iter().map(client_call).collect::<String>())
@@ -39,14 +39,15 @@ fn index_item(recipe: &Recipe) -> String {
 }
 
 fn recipe_section(recipe: &Recipe) -> String {
-    let calls: String = recipe.operations.iter().map(|call| section(call, call.name)).collect();
+    let entry = |call: &Operation| section(&names::heading(call.name), call, call.name);
+    let calls: String = recipe.operations.iter().map(entry).collect();
     format!("\n## {}\n{calls}", title(recipe))
 }
 
 /// Describes `call`, whose C function is `pinfold_{function}`.
-fn section(call: &Operation, function: &str) -> String {
-    let Operation { name, doc, errors, .. } = call;
-    let mut text = format!("\n### {name}\n\n{}\n\n{doc}\n", names::in_each_language(function));
+fn section(heading: &str, call: &Operation, function: &str) -> String {
+    let Operation { doc, errors, .. } = call;
+    let mut text = format!("\n### {heading}\n\n{}\n\n{doc}\n", names::in_each_language(function));
 
     let arguments = argument_list(call, function);
     if !arguments.is_empty() {

@@ -366,7 +366,7 @@ class ServerOperations(Generic[Done]):
         return self._control("restore_link", session_id)
 
     def step_clock(self, by_ms: int) -> Done:
-        """Moves the server's wall clock forward or backward. This affects znode timestamps and TTLs, and task schedules follow within a minute. Session timeouts are not affected.
+        """Moves the server's wall clock forward or backward. This affects znode timestamps and TTLs, and job schedules follow within a minute. Session timeouts are not affected.
 
         :param by_ms: The amount to move the clock by, in milliseconds. A negative amount moves it backward.
         :raises ServerError:

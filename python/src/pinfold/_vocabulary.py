@@ -153,7 +153,7 @@ CLIENT_OPTIONS: dict[str, str] = {
     "sasl_user": "The user name for SASL DIGEST-MD5 authentication, which runs on every connection. If unset, the client does not use SASL.",
     "sasl_password": "The password for `sasl_user`.",
     "renew_session": "Whether to open a new session automatically when the session expires, instead of failing every later call. Watches carry over to the new session, but ephemeral znodes do not. Use this for clients that read and write data and do not create ephemeral znodes directly.",
-    "host_silence_ms": "How long the application may be unresponsive, in milliseconds. If the event loop does not run or no callback returns within this time, the client abandons its session so that other clients can acquire its locks, leadership and tasks. 0 disables the check.",
+    "host_silence_ms": "How long the application may be unresponsive, in milliseconds. If the event loop does not run or no callback returns within this time, the client abandons its session so that other clients can acquire its locks, leadership and jobs. 0 disables the check.",
     "default_acl": "The ACL of every znode that a recipe creates, and of every create that passes no ACL. If unset, the znodes of a task queue get the queue's ACL, and other znodes grant all permissions to everyone.",
     "max_request_bytes": "The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The limit on payloads and results is 48,575 bytes lower. A higher value does not raise an App's limit on arguments in Python, or on results in Python and Node.",
     "unread_event_limit": "The maximum number of events that wait in one iterator, or for the client's callbacks. An event counts once more for every 1,024 bytes of its path and data. At the limit, a persistent watch is removed, and an iterator ends with `NO_WATCHER`. Must be at least 16.",
@@ -272,25 +272,25 @@ class ElectionLayout(str, Enum):
 
 
 class AssignmentStrategy(str, Enum):
-    """The strategy that a master uses to choose a worker for a task."""
+    """The strategy that a master uses to choose a worker for a job."""
 
     LEAST_LOADED = "least_loaded"
     """Chooses the worker with the lowest load relative to its capacity."""
     ROUND_ROBIN = "round_robin"
     """Chooses each worker in turn, in order of ID."""
     OWN = "own"
-    """Lets the application choose. The master emits a `worker_wanted` event for each task, and the application responds by calling `master_assign`."""
+    """Lets the application choose. The master emits a `worker_wanted` event for each job, and the application responds by calling `master_assign`."""
 
 
 class MissedTimes(str, Enum):
     """The policy for scheduled runs that were missed. A run is missed if no master is available when it is due or during the following minute."""
 
     ONCE = "once"
-    """Submits a single task for the most recent missed run."""
+    """Submits a single job for the most recent missed run."""
     ALL = "all"
-    """Submits a task for each missed run, up to the 1,000 most recent."""
+    """Submits a job for each missed run, up to the 1,000 most recent."""
     SKIP = "skip"
-    """Submits no tasks for missed runs."""
+    """Submits no jobs for missed runs."""
 
 
 class TlsVerify(str, Enum):
@@ -372,7 +372,7 @@ class RecipeEventKind(str, Enum):
     LEADERSHIP_LOST = "leadership_lost"
     """This candidate lost leadership. Stop acting as the leader immediately."""
     LOST = "lost"
-    """This client lost a lock, lease, queue item, group membership or place in a double barrier. Stop the work that depends on it immediately."""
+    """This client lost a lock, permit, queue item, group membership or place in a double barrier. Stop the work that depends on it immediately."""
     LEADER_CHANGED = "leader_changed"
     """The leader changed. `data` is the new leader's data and `token` is its fencing token. `token` is 0 if there is no leader."""
     MASTER_ELECTED = "master_elected"
@@ -382,29 +382,29 @@ class RecipeEventKind(str, Enum):
     WORKER_JOINED = "worker_joined"
     """A worker registered."""
     WORKER_LEFT = "worker_left"
-    """A worker stopped or lost its session. Its tasks are reassigned to other workers."""
+    """A worker stopped or lost its session. Its jobs are reassigned to other workers."""
     TASK_ASSIGNED = "task_assigned"
-    """A task was assigned to a worker."""
+    """A job was assigned to a worker."""
     TASK_REASSIGNED = "task_reassigned"
-    """A task was taken back from a worker that left or missed a deadline."""
+    """A job was taken back from a worker that left or missed a deadline."""
     TASK_COMPLETED = "task_completed"
-    """The result of a task was committed."""
+    """The result of a job was committed."""
     TASK_DEAD = "task_dead"
-    """A task failed permanently and became a dead letter."""
+    """A job failed permanently and became a dead letter."""
     TASK_PROGRESS = "task_progress"
-    """A worker reported progress on a task. `data` is the report."""
+    """A worker reported progress on a job. `data` is the report."""
     WORKER_WANTED = "worker_wanted"
     """The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a JSON object with the fields `task`, `priority`, `attempt`, `needs`, `size` and `workers`. Each element of `workers` has the fields `worker`, `load`, `capacity` and `abilities`."""
     ASSIGNED = "assigned"
-    """A task was assigned to this worker. Process the task, then complete it or fail it."""
+    """A job was assigned to this worker. Process the job, then complete it or fail it."""
     REVOKED = "revoked"
-    """A task was taken away from this worker. Stop working on the task."""
+    """A job was taken away from this worker. Stop working on the job."""
     SESSION_LOST = "session_lost"
     """The recipe's session has ended or may be about to expire. All of the recipe's work has been revoked. A watch on results or progress emits this event for any error that ends it, with its `error_code`, its `error_name` and its message in `reason`."""
     SESSION_RENEWED = "session_renewed"
     """The recipe resumed in a new session."""
     TASK_FAILED = "task_failed"
-    """This worker failed an attempt at a task. `reason` describes the failure and `payload` is the stack trace."""
+    """This worker failed an attempt at a job. `reason` describes the failure and `payload` is the stack trace."""
     MEMBER_JOINED = "member_joined"
     """`member` joined the group with `data` and `capacity`."""
     MEMBER_UPDATED = "member_updated"
@@ -905,7 +905,7 @@ class WatchEvent(NamedTuple):
 
 
 class Participant(NamedTuple):
-    """A client that holds or is waiting for a lock, lease or leadership."""
+    """A client that holds or is waiting for a lock, permit or leadership."""
 
     data: bytes
     """The data that the participant supplied when it joined."""
@@ -969,59 +969,59 @@ class QueueItem(NamedTuple):
 
 
 class TaskResult(NamedTuple):
-    """The committed result of a task."""
+    """The committed result of a job."""
 
     task: str
-    """The ID of the task."""
+    """The ID of the job."""
     attempt: int
     """The number of the attempt that succeeded, starting at 1."""
     worker: str
-    """The ID of the worker that completed the task."""
+    """The ID of the worker that completed the job."""
     result: bytes
     """The result that the worker committed."""
 
 
 class _TaskStatus(NamedTuple):
-    """The state of a task and the outcome of its last attempt."""
+    """The state of a job and the outcome of its last attempt."""
 
     task: str
-    """The ID of the task."""
+    """The ID of the job."""
     place: str
     """The former name of ``state``, one of ``waiting``, ``assigned``, ``done`` or ``dead``.
 
     :meta private:
     """
     attempt: int
-    """The number of the next attempt for a waiting task, the current attempt for an assigned task, or the last attempt for a finished task."""
+    """The number of the next attempt for a waiting job, the current attempt for an assigned job, or the last attempt for a finished job."""
     worker: str
-    """The ID of the worker that is processing or has finished the task, or empty if there is no such worker."""
+    """The ID of the worker that is processing or has finished the job, or empty if there is no such worker."""
     cause: str
-    """The reason why the task became a dead letter or its previous attempt failed, one of ``failed``, ``vanished``, ``deadline``, ``cancelled`` or ``unreadable``. Empty if no attempt has failed."""
+    """The reason why the job became a dead letter or its previous attempt failed, one of ``failed``, ``vanished``, ``deadline``, ``cancelled`` or ``unreadable``. Empty if no attempt has failed."""
     reason: str
     """A human-readable description of the failure."""
 
     @property
     def state(self) -> str:
-        """The state of the task, one of ``waiting``, ``assigned``, ``done`` or ``dead``."""
+        """The state of the job, one of ``waiting``, ``assigned``, ``done`` or ``dead``."""
         return self.place
 
 
 class TaskStatus(Extended, _TaskStatus):
-    """The state of a task and the outcome of its last attempt."""
+    """The state of a job and the outcome of its last attempt."""
 
     waits_for: str
-    """The reason why a waiting task is unassigned: it is not due yet, the queue is paused, or no registered worker can process it. Empty if the task is only waiting for its turn. For an assigned task, this is empty once the worker has started it."""
+    """The reason why a waiting job is unassigned: it is not due yet, the queue is paused, or no registered worker can process it. Empty if the job is only waiting for its turn. For an assigned job, this is empty once the worker has started it."""
 
 
 class QueueCounts(NamedTuple):
-    """The number of tasks in each state, and the workers and master of a queue."""
+    """The number of jobs in each state, and the workers and master of a queue."""
 
     waiting: int
-    """The number of tasks that are waiting for a worker."""
+    """The number of jobs that are waiting for a worker."""
     assigned: int
-    """The number of tasks that are assigned to a worker."""
+    """The number of jobs that are assigned to a worker."""
     done: int
-    """The number of tasks that have a committed result."""
+    """The number of jobs that have a committed result."""
     dead: int
     """The number of dead letters."""
     workers: int
@@ -1031,14 +1031,14 @@ class QueueCounts(NamedTuple):
 
 
 class _QueueMetrics(NamedTuple):
-    """The metrics of a task queue. Latencies cover the most recent tasks whose results are still kept, up to 1,000 tasks."""
+    """The metrics of a task queue. Latencies cover the most recent jobs whose results are still kept, up to 1,000 jobs."""
 
     waiting: int
-    """The number of waiting tasks, including delayed ones."""
+    """The number of waiting jobs, including delayed ones."""
     assigned: int
-    """The number of tasks that are assigned to a worker."""
+    """The number of jobs that are assigned to a worker."""
     done: int
-    """The number of tasks that have a committed result."""
+    """The number of jobs that have a committed result."""
     dead: int
     """The number of dead letters."""
     workers: int
@@ -1046,9 +1046,9 @@ class _QueueMetrics(NamedTuple):
     is_paused: bool
     """Whether the queue is paused."""
     oldest_waiting_ms: int
-    """The longest time for which a waiting task has been due, in milliseconds, or -1 if no task is due."""
+    """The longest time for which a waiting job has been due, in milliseconds, or -1 if no job is due."""
     waited_count: int
-    """The number of tasks in the wait time statistics. Wait time runs from submission, or from the end of the last delay, to the start of the successful attempt."""
+    """The number of jobs in the wait time statistics. Wait time runs from submission, or from the end of the last delay, to the start of the successful attempt."""
     waited_mean_ms: int
     """The mean wait time, in milliseconds."""
     waited_median_ms: int
@@ -1058,7 +1058,7 @@ class _QueueMetrics(NamedTuple):
     waited_max_ms: int
     """The maximum wait time, in milliseconds."""
     worked_count: int
-    """The number of tasks in the processing time statistics. Processing time runs from the start of the successful attempt to its result."""
+    """The number of jobs in the processing time statistics. Processing time runs from the start of the successful attempt to its result."""
     worked_mean_ms: int
     """The mean processing time, in milliseconds."""
     worked_median_ms: int
@@ -1070,46 +1070,46 @@ class _QueueMetrics(NamedTuple):
 
 
 class QueueMetrics(Extended, _QueueMetrics):
-    """The metrics of a task queue. Latencies cover the most recent tasks whose results are still kept, up to 1,000 tasks."""
+    """The metrics of a task queue. Latencies cover the most recent jobs whose results are still kept, up to 1,000 jobs."""
 
     done_bytes: int
     """The estimated total size of the stored results, in bytes."""
     dead_bytes: int
     """The estimated total size of the dead letters, in bytes."""
     delayed: int
-    """The number of waiting tasks that are not due yet. It is an estimate if more than 10,000 tasks or 16 MiB are waiting."""
+    """The number of waiting jobs that are not due yet. It is an estimate if more than 10,000 jobs or 16 MiB are waiting."""
 
 
 class _DeadLetter(NamedTuple):
-    """The record of a task that failed permanently or was cancelled."""
+    """The record of a job that failed permanently or was cancelled."""
 
     task: str
-    """The ID of the task."""
+    """The ID of the job."""
     attempt: int
-    """The number of the last attempt, or 0 if the znode was not a valid task record."""
+    """The number of the last attempt, or 0 if the znode was not a valid job record."""
     worker: str
-    """The ID of the worker that was processing the task, or empty if it was unassigned."""
+    """The ID of the worker that was processing the job, or empty if it was unassigned."""
     cause: str
-    """The reason why the task became a dead letter, one of ``failed``, ``vanished``, ``deadline``, ``cancelled`` or ``unreadable``."""
+    """The reason why the job became a dead letter, one of ``failed``, ``vanished``, ``deadline``, ``cancelled`` or ``unreadable``."""
     reason: str
     """A human-readable description of the failure."""
     ended_ms: int
-    """The time when the task became a dead letter, in milliseconds since the Unix epoch, or 0 if unknown."""
+    """The time when the job became a dead letter, in milliseconds since the Unix epoch, or 0 if unknown."""
     payload: bytes
     """The payload that was submitted."""
 
 
 class DeadLetter(Extended, _DeadLetter):
-    """The record of a task that failed permanently or was cancelled."""
+    """The record of a job that failed permanently or was cancelled."""
 
     name: str
-    """The name of the task's handler, or empty if the task is unnamed."""
+    """The name of the job's handler, or empty if the job is unnamed."""
     trace: str
     """The stack trace of the last exception that the handler threw, or empty if none was recorded."""
 
 
 class Schedule(NamedTuple):
-    """A schedule that submits tasks at recurring times."""
+    """A schedule that submits jobs at recurring times."""
 
     name: str
     """The name of the schedule."""
@@ -1118,7 +1118,7 @@ class Schedule(NamedTuple):
     zone: str
     """The time zone in which the cron expression is evaluated."""
     every_ms: int
-    """The interval between tasks, in milliseconds, or 0 for a cron schedule."""
+    """The interval between jobs, in milliseconds, or 0 for a cron schedule."""
     missed: str
     """The policy for missed runs, as the name of a ``missed_times`` value."""
     is_paused: bool
@@ -1128,16 +1128,16 @@ class Schedule(NamedTuple):
     next_ms: int
     """The due time of the next run, in milliseconds since the Unix epoch, or 0 while the schedule is paused."""
     payload: bytes
-    """The payload of each task."""
+    """The payload of each job."""
 
 
 class WaitingTask(NamedTuple):
-    """A task for which the master needs a worker."""
+    """A job for which the master needs a worker."""
 
     task: str
-    """The ID of the task."""
+    """The ID of the job."""
     priority: int
-    """The priority of the task, where higher is more urgent. The master has already taken the priority into account when selecting this task."""
+    """The priority of the job, where higher is more urgent. The master has already taken the priority into account when selecting this job."""
     attempt: int
     """The attempt number, starting at 1."""
     needs: list[str]
@@ -1147,14 +1147,14 @@ class WaitingTask(NamedTuple):
 
 
 class FreeWorker(NamedTuple):
-    """A worker that has spare capacity and the abilities that a task requires."""
+    """A worker that has spare capacity and the abilities that a job requires."""
 
     worker: str
     """The ID of the worker."""
     load: int
-    """The number of tasks assigned to the worker, including assignments that are still in flight."""
+    """The number of jobs assigned to the worker, including assignments that are still in flight."""
     capacity: int
-    """The maximum number of tasks that the worker processes at the same time."""
+    """The maximum number of jobs that the worker processes at the same time."""
     abilities: list[str]
     """The abilities of the worker."""
 
@@ -1165,13 +1165,13 @@ class RecipeEvent(NamedTuple):
     kind: RecipeEventKind
     """The type of an event emitted by a running recipe."""
     task: str
-    """The ID of the task."""
+    """The ID of the job."""
     worker: str
     """The ID of the worker or group member."""
     payload: bytes
-    """The data of the event, which depends on its kind. For example, this is the task's payload for ``assigned``, a JSON description of the task for ``worker_wanted``, and the stack trace for ``task_failed``."""
+    """The data of the event, which depends on its kind. For example, this is the job's payload for ``assigned``, a JSON description of the job for ``worker_wanted``, and the stack trace for ``task_failed``."""
     attempt: int
-    """The attempt number of a task, starting at 1, or the capacity of a group member."""
+    """The attempt number of a job, starting at 1, or the capacity of a group member."""
     token: int
     """The fencing token, for events such as ``master_elected`` and ``assigned``. Cache and persistent node events carry a zxid or session ID instead."""
     reason: str
@@ -1179,7 +1179,7 @@ class RecipeEvent(NamedTuple):
     path: str
     """The path of the znode, for cache and persistent node events."""
     item: str
-    """The name of the item for partitioner events, or the name of the task's handler for ``assigned``."""
+    """The name of the item for partitioner events, or the name of the job's handler for ``assigned``."""
 
     @property
     def member(self) -> str:
@@ -1208,7 +1208,7 @@ class RecipeEvent(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The name of the task's handler, if it has one. Set for ``assigned``."""
+        """The name of the job's handler, if it has one. Set for ``assigned``."""
         return self.item if self.kind in ["assigned"] else ""
 
     @property

@@ -6,7 +6,7 @@ use crate::kinds::{pinfold_recipe_event_t, pinfold_reply_t};
 use std::ffi::c_char;
 use std::mem::MaybeUninit;
 
-/// The state of the task, one of `waiting`, `assigned`, `done` or `dead`. NULL for other replies.
+/// The state of the job, one of `waiting`, `assigned`, `done` or `dead`. NULL for other replies.
 /// The string is valid until the reply is freed.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_reply_state(reply: *const pinfold_reply_t) -> *const c_char {
@@ -62,7 +62,7 @@ pub extern "C" fn pinfold_recipe_event_ephemeral_owner(
     event.map_or(0, |event| event.token)
 }
 
-/// The name of the task's handler, if it has one. Set for `assigned`. An empty string for other
+/// The name of the job's handler, if it has one. Set for `assigned`. An empty string for other
 /// events.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_recipe_event_name(

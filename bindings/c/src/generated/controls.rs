@@ -82,7 +82,7 @@ pub extern "C" fn pinfold_server_restore_link(
 }
 
 /// Moves the server's wall clock forward or backward. This affects znode timestamps and TTLs, and
-/// task schedules follow within a minute. Session timeouts are not affected.
+/// job schedules follow within a minute. Session timeouts are not affected.
 ///
 /// - `by_ms`: The amount to move the clock by, in milliseconds. A negative amount moves it
 ///   backward.

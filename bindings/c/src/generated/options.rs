@@ -86,7 +86,7 @@ pub struct pinfold_client_options_t {
     pub renew_session: i32,
     /// How long the application may be unresponsive, in milliseconds. If the event loop does not
     /// run or no callback returns within this time, the client abandons its session so that other
-    /// clients can acquire its locks, leadership and tasks. 0 disables the check. Defaults to 0.
+    /// clients can acquire its locks, leadership and jobs. 0 disables the check. Defaults to 0.
     pub host_silence_ms: u32,
     /// The ACL of every znode that a recipe creates, and of every create that passes no ACL. If
     /// unset, the znodes of a task queue get the queue's ACL, and other znodes grant all
@@ -187,8 +187,8 @@ impl pinfold_client_options_t {
     }
 }
 
-/// Options that control the scheduling, retries and deadlines of a task. The leading master
-/// enforces the deadlines. In a queue without a master, the clients that claim tasks enforce them.
+/// Options that control the scheduling, retries and deadlines of a job. The leading master
+/// enforces the deadlines. In a queue without a master, the clients that claim jobs enforce them.
 /// Initialize the struct with `pinfold_submit_options_init`, then override the fields that you
 /// need. Strings and lists must stay valid until the call that takes the options returns. Future
 /// versions only add fields at the end.
@@ -197,7 +197,7 @@ impl pinfold_client_options_t {
 pub struct pinfold_submit_options_t {
     /// The size of this struct in the caller's header, in bytes. The init function sets it.
     pub size: usize,
-    /// The maximum number of attempts before the task becomes a dead letter. 0 uses the master's
+    /// The maximum number of attempts before the job becomes a dead letter. 0 uses the master's
     /// setting, or 3 in a queue without a master.
     pub max_attempts: u32,
     /// The delay after the first failed attempt, in milliseconds.
@@ -207,92 +207,92 @@ pub struct pinfold_submit_options_t {
     /// The maximum delay between attempts, in milliseconds. While it has the default value, a
     /// longer initial delay replaces it.
     pub max_backoff_ms: i64,
-    /// The time after submission before the task can be assigned, in milliseconds.
+    /// The time after submission before the job can be assigned, in milliseconds.
     pub delay_ms: i64,
-    /// The earliest time at which the task can be assigned, in milliseconds since the Unix epoch.
-    /// 0 sets no such time.
+    /// The earliest time at which the job can be assigned, in milliseconds since the Unix epoch. 0
+    /// sets no such time.
     pub not_before_ms: i64,
-    /// The priority of the task. Higher priorities are assigned first, and tasks of equal priority
-    /// are assigned oldest first. Low-priority tasks are never starved indefinitely.
+    /// The priority of the job. Higher priorities are assigned first, and jobs of equal priority
+    /// are assigned oldest first. Low-priority jobs are never starved indefinitely.
     pub priority: i32,
-    /// The abilities that the task requires. Only a worker that has all of them receives the task.
+    /// The abilities that the job requires. Only a worker that has all of them receives the job.
     /// NULL with count 0 means an empty list.
     pub needs: *const *const c_char,
     /// The number of elements in `needs`.
     pub need_count: usize,
-    /// An idempotency key. While a task with this key is waiting or assigned, or its result or
-    /// dead letter is kept, submitting with the same key returns that task. If empty, the task has
-    /// no key. NULL is treated as an empty string.
+    /// An idempotency key. While a job with this key is waiting or assigned, or its result or dead
+    /// letter is kept, submitting with the same key returns that job. If empty, the job has no
+    /// key. NULL is treated as an empty string.
     pub key: *const c_char,
-    /// How long the task may wait for a worker once it is due, in milliseconds. After this time it
+    /// How long the job may wait for a worker once it is due, in milliseconds. After this time it
     /// becomes a dead letter. 0 means no limit.
     pub schedule_to_start_ms: i64,
-    /// The time limit for one attempt, in milliseconds. After this time the task is revoked and
-    /// the attempt counts as failed. With 0, the task stays assigned for as long as its worker is
+    /// The time limit for one attempt, in milliseconds. After this time the job is revoked and the
+    /// attempt counts as failed. With 0, the job stays assigned for as long as its worker is
     /// alive.
     pub start_to_close_ms: i64,
-    /// The maximum time between progress reports, in milliseconds. After this time the task is
+    /// The maximum time between progress reports, in milliseconds. After this time the job is
     /// revoked and the attempt counts as failed. With 0, a hung worker is not detected.
     pub heartbeat_ms: i64,
-    /// The name of the handler for the task. Only a worker that has a handler with this name
-    /// receives the task. If empty, the unnamed handler is used. NULL is treated as an empty
+    /// The name of the handler for the job. Only a worker that has a handler with this name
+    /// receives the job. If empty, the unnamed handler is used. NULL is treated as an empty
     /// string.
     pub name: *const c_char,
-    /// The key for `max_running` and `max_starts`. Tasks with the same key share these limits,
-    /// which the master enforces across all workers. If empty, the task's name is the key. NULL is
+    /// The key for `max_running` and `max_starts`. Jobs with the same key share these limits,
+    /// which the master enforces across all workers. If empty, the job's name is the key. NULL is
     /// treated as an empty string.
     pub limit_key: *const c_char,
-    /// The maximum number of tasks with the same `limit_key` that run at once. 0 means no limit.
+    /// The maximum number of jobs with the same `limit_key` that run at once. 0 means no limit.
     pub max_running: u32,
     /// The maximum number of attempts with the same `limit_key` that start within any `period_ms`.
     /// 0 means no limit.
     pub max_starts: u32,
     /// The period of `max_starts`, in milliseconds. The two options must be set together.
     pub period_ms: i64,
-    /// Strings that the queue keeps with the task and never reads, such as a request ID. They take
+    /// Strings that the queue keeps with the job and never reads, such as a request ID. They take
     /// at most 4,096 bytes as JSON. A name must not be empty or contain `=`. Each element has the
     /// form `name=value`.
     pub metadata: *const *const c_char,
     /// The number of elements in `metadata`.
     pub metadata_count: usize,
-    /// Makes the submission fail with `PINFOLD_ERR_QUEUE_FULL` if more than this number of tasks
+    /// Makes the submission fail with `PINFOLD_ERR_QUEUE_FULL` if more than this number of jobs
     /// would be waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no
     /// limit.
     pub max_waiting: u32,
     /// Reserved. The library ignores this field.
     pub reserved_after_max_waiting: i32,
-    /// The age at which the master deletes this task's result, in milliseconds. 0 uses the
-    /// master's `keep_results_ms`, and -1 keeps the result forever.
+    /// The age at which the master deletes this job's result, in milliseconds. 0 uses the master's
+    /// `keep_results_ms`, and -1 keeps the result forever.
     pub keep_result_ms: i64,
     /// The largest fraction by which each retry delay is shortened at random, from 0 to 1.
     pub backoff_jitter: f64,
-    /// How long an earlier task with the same `key` prevents a new one: until it is `started`,
+    /// How long an earlier job with the same `key` prevents a new one: until it is `started`,
     /// `finished` or `deleted`. The default is `deleted`, or `started` with `replace`. NULL is
     /// treated as an empty string.
     pub key_until: *const c_char,
-    /// Whether to replace the payload, the delay and the other options of the task with the same
-    /// `key`, if that task has not started.
+    /// Whether to replace the payload, the delay and the other options of the job with the same
+    /// `key`, if that job has not started.
     pub replace: i32,
     /// Reserved. The library ignores this field.
     pub reserved_after_replace: i32,
-    /// The IDs of up to 10,000 tasks of the same queue that must be done before this task starts.
-    /// If one of them fails or is cancelled, this task fails and names it. NULL with count 0 means
-    /// an empty list.
+    /// The IDs of up to 10,000 jobs of the same queue that must be done before this job starts. If
+    /// one of them fails or is cancelled, this job fails and names it. NULL with count 0 means an
+    /// empty list.
     pub after: *const *const c_char,
     /// The number of elements in `after`.
     pub after_count: usize,
-    /// The name of a handler for which a task is submitted when this task becomes a dead letter,
+    /// The name of a handler for which a job is submitted when this job becomes a dead letter,
     /// whatever the cause. Its payload describes the failure in JSON. NULL is treated as an empty
     /// string.
     pub on_failure: *const c_char,
-    /// Whether the last attempt may share a process under `pinfold work --concurrency`. A task
-    /// with only one attempt then fails if that process ends because of another task.
+    /// Whether the last attempt may share a process under `pinfold work --concurrency`. A job with
+    /// only one attempt then fails if that process ends because of another job.
     pub share_last_attempt: i32,
     /// Reserved. The library ignores this field.
     pub reserved_after_share_last_attempt: i32,
     /// A key such as a customer, of at most 255 bytes. Within a priority, the keys that have
-    /// waiting tasks take turns. Each name's keyless tasks share a turn. NULL is treated as an
-    /// empty string.
+    /// waiting jobs take turns. Each name's keyless jobs share a turn. NULL is treated as an empty
+    /// string.
     pub fairness_key: *const c_char,
 }
 

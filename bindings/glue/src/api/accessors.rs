@@ -72,7 +72,7 @@ static TASK_STATUS: &[Accessor] = &[accessor(
     "state",
     "place",
     &[],
-    "The state of the task, one of `waiting`, `assigned`, `done` or `dead`",
+    "The state of the job, one of `waiting`, `assigned`, `done` or `dead`",
 )];
 
 static RECIPE_EVENT: &[Accessor] = &[
@@ -103,7 +103,7 @@ static RECIPE_EVENT: &[Accessor] = &[
         &["node_waiting"],
         "The ID of the session that owns the other znode, or 0 if that znode is persistent",
     ),
-    accessor("name", "item", &["assigned"], "The name of the task's handler, if it has one"),
+    accessor("name", "item", &["assigned"], "The name of the job's handler, if it has one"),
     accessor("result", "payload", &["task_completed"], "The result, in a watch on results"),
     accessor("error_code", "token", &["session_lost"], "The code of the error that ended a watch"),
     accessor("error_name", "item", &["session_lost"], "The name of the error that ended a watch"),

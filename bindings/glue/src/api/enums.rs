@@ -102,7 +102,7 @@ pub(super) static ENUMS: &[Enum] = &[
     },
     Enum {
         name: "assignment_strategy",
-        doc: "The strategy that a master uses to choose a worker for a task.",
+        doc: "The strategy that a master uses to choose a worker for a job.",
         variants: &[
             variant(
                 "least_loaded",
@@ -114,7 +114,7 @@ pub(super) static ENUMS: &[Enum] = &[
                 "own",
                 2,
                 "Lets the application choose. The master emits a `worker_wanted` event for each \
-                 task, and the application responds by calling `master_assign`.",
+                 job, and the application responds by calling `master_assign`.",
             ),
         ],
     },
@@ -123,9 +123,9 @@ pub(super) static ENUMS: &[Enum] = &[
         doc: "The policy for scheduled runs that were missed. A run is missed if no master is \
               available when it is due or during the following minute.",
         variants: &[
-            variant("once", 0, "Submits a single task for the most recent missed run."),
-            variant("all", 1, "Submits a task for each missed run, up to the 1,000 most recent."),
-            variant("skip", 2, "Submits no tasks for missed runs."),
+            variant("once", 0, "Submits a single job for the most recent missed run."),
+            variant("all", 1, "Submits a job for each missed run, up to the 1,000 most recent."),
+            variant("skip", 2, "Submits no jobs for missed runs."),
         ],
     },
     Enum {
@@ -250,8 +250,8 @@ pub(super) static ENUMS: &[Enum] = &[
             variant(
                 "lost",
                 2,
-                "This client lost a lock, lease, queue item, group membership or place in a double \
-                 barrier. Stop the work that depends on it immediately.",
+                "This client lost a lock, permit, queue item, group membership or place in a \
+                 double barrier. Stop the work that depends on it immediately.",
             ),
             variant(
                 "leader_changed",
@@ -269,20 +269,20 @@ pub(super) static ENUMS: &[Enum] = &[
             variant(
                 "worker_left",
                 13,
-                "A worker stopped or lost its session. Its tasks are reassigned to other workers.",
+                "A worker stopped or lost its session. Its jobs are reassigned to other workers.",
             ),
-            variant("task_assigned", 14, "A task was assigned to a worker."),
+            variant("task_assigned", 14, "A job was assigned to a worker."),
             variant(
                 "task_reassigned",
                 15,
-                "A task was taken back from a worker that left or missed a deadline.",
+                "A job was taken back from a worker that left or missed a deadline.",
             ),
-            variant("task_completed", 16, "The result of a task was committed."),
-            variant("task_dead", 17, "A task failed permanently and became a dead letter."),
+            variant("task_completed", 16, "The result of a job was committed."),
+            variant("task_dead", 17, "A job failed permanently and became a dead letter."),
             variant(
                 "task_progress",
                 18,
-                "A worker reported progress on a task. `data` is the report.",
+                "A worker reported progress on a job. `data` is the report.",
             ),
             variant(
                 "worker_wanted",
@@ -295,13 +295,12 @@ pub(super) static ENUMS: &[Enum] = &[
             variant(
                 "assigned",
                 20,
-                "A task was assigned to this worker. Process the task, then complete it or fail \
-                 it.",
+                "A job was assigned to this worker. Process the job, then complete it or fail it.",
             ),
             variant(
                 "revoked",
                 21,
-                "A task was taken away from this worker. Stop working on the task.",
+                "A job was taken away from this worker. Stop working on the job.",
             ),
             variant(
                 "session_lost",
@@ -315,7 +314,7 @@ pub(super) static ENUMS: &[Enum] = &[
             variant(
                 "task_failed",
                 24,
-                "This worker failed an attempt at a task. `reason` describes the failure and \
+                "This worker failed an attempt at a job. `reason` describes the failure and \
                  `payload` is the stack trace.",
             ),
             variant("member_joined", 40, "`member` joined the group with `data` and `capacity`."),

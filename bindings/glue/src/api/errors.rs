@@ -282,7 +282,7 @@ pub(super) static ERRORS: &[ErrorCode] = &[
     )
     .with_outcomes(&[(
         NotApplied,
-        "only a wait timed out, such as the wait for a lock, lease or queue item",
+        "only a wait timed out, such as the wait for a lock, permit or queue item",
     )]),
     error(
         -1005,

@@ -106,7 +106,7 @@ pub(super) static OPTIONS: &[Arg] = &[
         Default::Number(0),
         "How long the application may be unresponsive, in milliseconds. If the event loop does not \
          run or no callback returns within this time, the client abandons its session so that \
-         other clients can acquire its locks, leadership and tasks. 0 disables the check.",
+         other clients can acquire its locks, leadership and jobs. 0 disables the check.",
     ),
     opt(
         "default_acl",

@@ -25,7 +25,7 @@ const ROOT: Arg = arg(
     "The root znode of the task queue. It is created if it does not exist.",
 );
 const RECIPE: Arg = arg("recipe", Kind::Recipe, "The handle of the running recipe.");
-const TASK: Arg = arg("task", Kind::Text, "The ID of the task.");
+const TASK: Arg = arg("task", Kind::Text, "The ID of the job.");
 const PARTICIPANT_DATA: Arg = opt(
     "data",
     Kind::Bytes,
@@ -42,9 +42,9 @@ const WAIT_MS: Arg = opt(
 
 pub(super) static OPTION_SETS: &[OptionSet] = &[OptionSet {
     name: "submit_options",
-    doc: "Options that control the scheduling, retries and deadlines of a task. The leading master \
-          enforces the deadlines. In a queue without a master, the clients that claim tasks \
-          enforce them.",
+    doc: "Options that control the scheduling, retries and deadlines of a job. The leading master \
+          enforces the deadlines. In a queue without a master, the clients that claim jobs enforce \
+          them.",
     options: task_queue::SUBMIT_OPTIONS,
 }];
 
@@ -106,7 +106,7 @@ pub(super) static RECIPES: &[Recipe] = &[
     },
     Recipe {
         name: "task_queue",
-        doc: "Task queues, in which every task ends with one result or one dead letter.",
+        doc: "Task queues, in which every job ends with one result or one dead letter.",
         operations: task_queue::OPERATIONS,
     },
     Recipe {
@@ -116,22 +116,22 @@ pub(super) static RECIPES: &[Recipe] = &[
     },
     Recipe {
         name: "schedule",
-        doc: "Schedules that submit tasks to a task queue at recurring times.",
+        doc: "Schedules that submit jobs to a task queue at recurring times.",
         operations: schedule::OPERATIONS,
     },
     Recipe {
         name: "claim",
-        doc: "Claims, which let clients take tasks from a task queue without a master.",
+        doc: "Claims, which let clients take jobs from a task queue without a master.",
         operations: claim::OPERATIONS,
     },
     Recipe {
         name: "master",
-        doc: "Masters, which assign the tasks of a task queue to workers.",
+        doc: "Masters, which assign the jobs of a task queue to workers.",
         operations: master::OPERATIONS,
     },
     Recipe {
         name: "worker",
-        doc: "Workers, which process the tasks that a master assigns to them.",
+        doc: "Workers, which process the jobs that a master assigns to them.",
         operations: worker::OPERATIONS,
     },
 ];

@@ -151,7 +151,7 @@ pub(super) static RECORDS: &[RecordType] = &[
     },
     RecordType {
         name: "hold",
-        doc: "A lock, lease, leadership or group membership that this client holds.",
+        doc: "A lock, permit, leadership or group membership that this client holds.",
         fields: &[
             field(
                 "recipe",
@@ -169,7 +169,7 @@ pub(super) static RECORDS: &[RecordType] = &[
     },
     RecordType {
         name: "participant",
-        doc: "A client that holds or is waiting for a lock, lease or leadership.",
+        doc: "A client that holds or is waiting for a lock, permit or leadership.",
         fields: &[
             field("data", Kind::Bytes, "The data that the participant supplied when it joined."),
             field(
@@ -284,43 +284,43 @@ pub(super) static RECORDS: &[RecordType] = &[
     },
     RecordType {
         name: "claim",
-        doc: "A task that this client has claimed.",
+        doc: "A job that this client has claimed.",
         fields: &[
             field(
                 "recipe",
                 Kind::Recipe,
-                "The handle to pass when completing, failing or releasing the task.",
+                "The handle to pass when completing, failing or releasing the job.",
             ),
-            field("task", Kind::Text, "The ID of the task."),
-            field("payload", Kind::Bytes, "The payload of the task."),
+            field("task", Kind::Text, "The ID of the job."),
+            field("payload", Kind::Bytes, "The payload of the job."),
             field("attempt", Kind::U32, "The attempt number, starting at 1."),
             field(
                 "token",
                 Kind::I64,
-                "The fencing token, which increases each time the task is assigned or claimed.",
+                "The fencing token, which increases each time the job is assigned or claimed.",
             ),
             field(
                 "name",
                 Kind::Text,
-                "The name of the task's handler, or empty if the task is unnamed.",
+                "The name of the job's handler, or empty if the job is unnamed.",
             ),
         ],
     },
     RecordType {
         name: "task_result",
-        doc: "The committed result of a task.",
+        doc: "The committed result of a job.",
         fields: &[
-            field("task", Kind::Text, "The ID of the task."),
+            field("task", Kind::Text, "The ID of the job."),
             field("attempt", Kind::U32, "The number of the attempt that succeeded, starting at 1."),
-            field("worker", Kind::Text, "The ID of the worker that completed the task."),
+            field("worker", Kind::Text, "The ID of the worker that completed the job."),
             field("result", Kind::Bytes, "The result that the worker committed."),
         ],
     },
     RecordType {
         name: "task_status",
-        doc: "The state of a task and the outcome of its last attempt.",
+        doc: "The state of a job and the outcome of its last attempt.",
         fields: &[
-            field("task", Kind::Text, "The ID of the task."),
+            field("task", Kind::Text, "The ID of the job."),
             field(
                 "place",
                 Kind::Text,
@@ -329,19 +329,19 @@ pub(super) static RECORDS: &[RecordType] = &[
             field(
                 "attempt",
                 Kind::U32,
-                "The number of the next attempt for a waiting task, the current attempt for an \
-                 assigned task, or the last attempt for a finished task.",
+                "The number of the next attempt for a waiting job, the current attempt for an \
+                 assigned job, or the last attempt for a finished job.",
             ),
             field(
                 "worker",
                 Kind::Text,
-                "The ID of the worker that is processing or has finished the task, or empty if \
+                "The ID of the worker that is processing or has finished the job, or empty if \
                  there is no such worker.",
             ),
             field(
                 "cause",
                 Kind::Text,
-                "The reason why the task became a dead letter or its previous attempt failed, one \
+                "The reason why the job became a dead letter or its previous attempt failed, one \
                  of `failed`, `vanished`, `deadline`, `cancelled` or `unreadable`. Empty if no \
                  attempt has failed.",
             ),
@@ -349,19 +349,19 @@ pub(super) static RECORDS: &[RecordType] = &[
             field(
                 "waits_for",
                 Kind::Text,
-                "The reason why a waiting task is unassigned: it is not due yet, the queue is \
-                 paused, or no registered worker can process it. Empty if the task is only waiting \
-                 for its turn. For an assigned task, this is empty once the worker has started it.",
+                "The reason why a waiting job is unassigned: it is not due yet, the queue is \
+                 paused, or no registered worker can process it. Empty if the job is only waiting \
+                 for its turn. For an assigned job, this is empty once the worker has started it.",
             ),
         ],
     },
     RecordType {
         name: "queue_counts",
-        doc: "The number of tasks in each state, and the workers and master of a queue.",
+        doc: "The number of jobs in each state, and the workers and master of a queue.",
         fields: &[
-            field("waiting", Kind::U32, "The number of tasks that are waiting for a worker."),
-            field("assigned", Kind::U32, "The number of tasks that are assigned to a worker."),
-            field("done", Kind::U32, "The number of tasks that have a committed result."),
+            field("waiting", Kind::U32, "The number of jobs that are waiting for a worker."),
+            field("assigned", Kind::U32, "The number of jobs that are assigned to a worker."),
+            field("done", Kind::U32, "The number of jobs that have a committed result."),
             field("dead", Kind::U32, "The number of dead letters."),
             field("workers", Kind::U32, "The number of live workers."),
             field(
@@ -373,25 +373,25 @@ pub(super) static RECORDS: &[RecordType] = &[
     },
     RecordType {
         name: "queue_metrics",
-        doc: "The metrics of a task queue. Latencies cover the most recent tasks whose results are \
-              still kept, up to 1,000 tasks.",
+        doc: "The metrics of a task queue. Latencies cover the most recent jobs whose results are \
+              still kept, up to 1,000 jobs.",
         fields: &[
-            field("waiting", Kind::I64, "The number of waiting tasks, including delayed ones."),
-            field("assigned", Kind::I64, "The number of tasks that are assigned to a worker."),
-            field("done", Kind::I64, "The number of tasks that have a committed result."),
+            field("waiting", Kind::I64, "The number of waiting jobs, including delayed ones."),
+            field("assigned", Kind::I64, "The number of jobs that are assigned to a worker."),
+            field("done", Kind::I64, "The number of jobs that have a committed result."),
             field("dead", Kind::I64, "The number of dead letters."),
             field("workers", Kind::I64, "The number of live workers."),
             field("is_paused", Kind::Bool, "Whether the queue is paused."),
             field(
                 "oldest_waiting_ms",
                 Kind::I64,
-                "The longest time for which a waiting task has been due, in milliseconds, or -1 if \
-                 no task is due.",
+                "The longest time for which a waiting job has been due, in milliseconds, or -1 if \
+                 no job is due.",
             ),
             field(
                 "waited_count",
                 Kind::I64,
-                "The number of tasks in the wait time statistics. Wait time runs from submission, \
+                "The number of jobs in the wait time statistics. Wait time runs from submission, \
                  or from the end of the last delay, to the start of the successful attempt.",
             ),
             field("waited_mean_ms", Kind::I64, "The mean wait time, in milliseconds."),
@@ -405,7 +405,7 @@ pub(super) static RECORDS: &[RecordType] = &[
             field(
                 "worked_count",
                 Kind::I64,
-                "The number of tasks in the processing time statistics. Processing time runs from \
+                "The number of jobs in the processing time statistics. Processing time runs from \
                  the start of the successful attempt to its result.",
             ),
             field("worked_mean_ms", Kind::I64, "The mean processing time, in milliseconds."),
@@ -429,44 +429,44 @@ pub(super) static RECORDS: &[RecordType] = &[
             field(
                 "delayed",
                 Kind::I64,
-                "The number of waiting tasks that are not due yet. It is an estimate if more than \
-                 10,000 tasks or 16 MiB are waiting.",
+                "The number of waiting jobs that are not due yet. It is an estimate if more than \
+                 10,000 jobs or 16 MiB are waiting.",
             ),
         ],
     },
     RecordType {
         name: "dead_letter",
-        doc: "The record of a task that failed permanently or was cancelled.",
+        doc: "The record of a job that failed permanently or was cancelled.",
         fields: &[
-            field("task", Kind::Text, "The ID of the task."),
+            field("task", Kind::Text, "The ID of the job."),
             field(
                 "attempt",
                 Kind::U32,
-                "The number of the last attempt, or 0 if the znode was not a valid task record.",
+                "The number of the last attempt, or 0 if the znode was not a valid job record.",
             ),
             field(
                 "worker",
                 Kind::Text,
-                "The ID of the worker that was processing the task, or empty if it was unassigned.",
+                "The ID of the worker that was processing the job, or empty if it was unassigned.",
             ),
             field(
                 "cause",
                 Kind::Text,
-                "The reason why the task became a dead letter, one of `failed`, `vanished`, \
+                "The reason why the job became a dead letter, one of `failed`, `vanished`, \
                  `deadline`, `cancelled` or `unreadable`.",
             ),
             field("reason", Kind::Text, "A human-readable description of the failure."),
             field(
                 "ended_ms",
                 Kind::I64,
-                "The time when the task became a dead letter, in milliseconds since the Unix \
-                 epoch, or 0 if unknown.",
+                "The time when the job became a dead letter, in milliseconds since the Unix epoch, \
+                 or 0 if unknown.",
             ),
             field("payload", Kind::Bytes, "The payload that was submitted."),
             field(
                 "name",
                 Kind::Text,
-                "The name of the task's handler, or empty if the task is unnamed.",
+                "The name of the job's handler, or empty if the job is unnamed.",
             ),
             field(
                 "trace",
@@ -478,7 +478,7 @@ pub(super) static RECORDS: &[RecordType] = &[
     },
     RecordType {
         name: "schedule",
-        doc: "A schedule that submits tasks at recurring times.",
+        doc: "A schedule that submits jobs at recurring times.",
         fields: &[
             field("name", Kind::Text, "The name of the schedule."),
             field(
@@ -490,7 +490,7 @@ pub(super) static RECORDS: &[RecordType] = &[
             field(
                 "every_ms",
                 Kind::I64,
-                "The interval between tasks, in milliseconds, or 0 for a cron schedule.",
+                "The interval between jobs, in milliseconds, or 0 for a cron schedule.",
             ),
             field(
                 "missed",
@@ -510,19 +510,19 @@ pub(super) static RECORDS: &[RecordType] = &[
                 "The due time of the next run, in milliseconds since the Unix epoch, or 0 while \
                  the schedule is paused.",
             ),
-            field("payload", Kind::Bytes, "The payload of each task."),
+            field("payload", Kind::Bytes, "The payload of each job."),
         ],
     },
     RecordType {
         name: "waiting_task",
-        doc: "A task for which the master needs a worker.",
+        doc: "A job for which the master needs a worker.",
         fields: &[
-            field("task", Kind::Text, "The ID of the task."),
+            field("task", Kind::Text, "The ID of the job."),
             field(
                 "priority",
                 Kind::I32,
-                "The priority of the task, where higher is more urgent. The master has already \
-                 taken the priority into account when selecting this task.",
+                "The priority of the job, where higher is more urgent. The master has already \
+                 taken the priority into account when selecting this job.",
             ),
             field("attempt", Kind::U32, "The attempt number, starting at 1."),
             field("needs", Kind::TextList, "The abilities that the worker must have."),
@@ -531,19 +531,19 @@ pub(super) static RECORDS: &[RecordType] = &[
     },
     RecordType {
         name: "free_worker",
-        doc: "A worker that has spare capacity and the abilities that a task requires.",
+        doc: "A worker that has spare capacity and the abilities that a job requires.",
         fields: &[
             field("worker", Kind::Text, "The ID of the worker."),
             field(
                 "load",
                 Kind::U32,
-                "The number of tasks assigned to the worker, including assignments that are still \
+                "The number of jobs assigned to the worker, including assignments that are still \
                  in flight.",
             ),
             field(
                 "capacity",
                 Kind::U32,
-                "The maximum number of tasks that the worker processes at the same time.",
+                "The maximum number of jobs that the worker processes at the same time.",
             ),
             field("abilities", Kind::TextList, "The abilities of the worker."),
         ],
@@ -554,19 +554,19 @@ pub(super) static RECORDS: &[RecordType] = &[
               are empty, null or 0.",
         fields: &[
             field("kind", Kind::I32, "The type of the event, as a `recipe_event_kind` value."),
-            field("task", Kind::Text, "The ID of the task."),
+            field("task", Kind::Text, "The ID of the job."),
             field("worker", Kind::Text, "The ID of the worker or group member."),
             field(
                 "payload",
                 Kind::Bytes,
-                "The data of the event, which depends on its kind. For example, this is the task's \
-                 payload for `assigned`, a JSON description of the task for `worker_wanted`, and \
+                "The data of the event, which depends on its kind. For example, this is the job's \
+                 payload for `assigned`, a JSON description of the job for `worker_wanted`, and \
                  the stack trace for `task_failed`.",
             ),
             field(
                 "attempt",
                 Kind::U32,
-                "The attempt number of a task, starting at 1, or the capacity of a group member.",
+                "The attempt number of a job, starting at 1, or the capacity of a group member.",
             ),
             field(
                 "token",
@@ -588,8 +588,8 @@ pub(super) static RECORDS: &[RecordType] = &[
             field(
                 "item",
                 Kind::Text,
-                "The name of the item for partitioner events, or the name of the task's handler \
-                 for `assigned`.",
+                "The name of the item for partitioner events, or the name of the job's handler for \
+                 `assigned`.",
             ),
         ],
     },

@@ -65,7 +65,7 @@ pub(super) static SERVER_OPERATIONS: &[Operation] = &[
     operation(
         "step_clock",
         "Moves the server's wall clock forward or backward. This affects znode timestamps and \
-         TTLs, and task schedules follow within a minute. Session timeouts are not affected.",
+         TTLs, and job schedules follow within a minute. Session timeouts are not affected.",
         &[arg(
             "by_ms",
             Kind::I64,

@@ -75,6 +75,19 @@ const IMPLICIT: &[&str] = &[
     "worker_retry",
 ];
 
+/// The operations that Python and Node reach through an option of another operation's method.
+const VARIANTS: &[&str] = &["schedule_add_skip_overlap", "task_queue_submit_many_keyed"];
+
+/// Returns the heading for the C function `pinfold_{function}`. As in the guides, that is its name
+/// in Python, if it has one of its own.
+pub(super) fn heading(function: &str) -> String {
+    if IMPLICIT.contains(&function) || VARIANTS.contains(&function) {
+        return format!("`pinfold_{function}`");
+    }
+    let (python, _) = python_and_node(function);
+    format!("`{python}`")
+}
+
 /// Returns a line with the names of the C function `pinfold_{function}` in each language.
 pub(super) fn in_each_language(function: &str) -> String {
     if IMPLICIT.contains(&function) {

@@ -102,27 +102,27 @@ class PlainTaskOptions(TypedDict, total=False):
     max_backoff: Duration | None
     """The maximum delay between attempts. While it has the default value, a longer initial delay replaces it. The default is 60 s."""
     delay: Duration | None
-    """The time after submission before the task can be assigned."""
+    """The time after submission before the job can be assigned."""
     priority: int | None
-    """The priority of the task. Higher priorities are assigned first, and tasks of equal priority are assigned oldest first. Low-priority tasks are never starved indefinitely."""
+    """The priority of the job. Higher priorities are assigned first, and jobs of equal priority are assigned oldest first. Low-priority jobs are never starved indefinitely."""
     needs: Sequence[str] | None
-    """The abilities that the task requires. Only a worker that has all of them receives the task."""
+    """The abilities that the job requires. Only a worker that has all of them receives the job."""
     schedule_to_start: Duration | None
-    """How long the task may wait for a worker once it is due. After this time it becomes a dead letter. ``None`` means no limit."""
+    """How long the job may wait for a worker once it is due. After this time it becomes a dead letter. ``None`` means no limit."""
     heartbeat: Duration | None
-    """The maximum time between progress reports. After this time the task is revoked and the attempt counts as failed. With ``None``, a hung worker is not detected."""
+    """The maximum time between progress reports. After this time the job is revoked and the attempt counts as failed. With ``None``, a hung worker is not detected."""
     max_running: int | None
-    """The maximum number of tasks with the same ``limit_key`` that run at once. ``None`` means no limit."""
+    """The maximum number of jobs with the same ``limit_key`` that run at once. ``None`` means no limit."""
     max_starts: int | None
     """The maximum number of attempts with the same ``limit_key`` that start within any ``period``. ``None`` means no limit."""
     period: Duration | None
     """The period of ``max_starts``. The two options must be set together."""
     metadata: Mapping[str, str] | None
-    """Strings that the queue keeps with the task and never reads, such as a request ID. They take at most 4,096 bytes as JSON. A name must not be empty or contain ``=``."""
+    """Strings that the queue keeps with the job and never reads, such as a request ID. They take at most 4,096 bytes as JSON. A name must not be empty or contain ``=``."""
     max_waiting: int | None
-    """Makes the submission fail with ``QUEUE_FULL`` if more than this number of tasks would be waiting in the queue. Concurrent submitters can exceed it slightly. ``None`` means no limit."""
+    """Makes the submission fail with ``QUEUE_FULL`` if more than this number of jobs would be waiting in the queue. Concurrent submitters can exceed it slightly. ``None`` means no limit."""
     fairness_key: str | Callable[..., object] | None
-    """A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting tasks take turns. Each name's keyless tasks share a turn."""
+    """A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting jobs take turns. Each name's keyless jobs share a turn."""
 
 
 # For each of these options, its name in the API table and its type.

@@ -439,12 +439,12 @@ pub extern "C" fn pinfold_read_write_lock_participants_async(
     })
 }
 
-/// Acquires one lease from a semaphore. A waiting client that crashes keeps its place until its
-/// session expires, and ties up one lease. Later clients acquire the other free leases within a
+/// Acquires one permit from a semaphore. A waiting client that crashes keeps its place until its
+/// session expires, and ties up one permit. Later clients acquire the other free permits within a
 /// fifth of their session timeout. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
-/// - `permits`: The number of leases that can be held at the same time. Must be at least 1, and
+/// - `permits`: The number of permits that can be held at the same time. Must be at least 1, and
 ///   all clients must use the same value.
 /// - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
 ///   with length 0 means empty data.
@@ -515,12 +515,12 @@ pub extern "C" fn pinfold_semaphore_acquire_async(
     })
 }
 
-/// Acquires one lease from a semaphore. A waiting client that crashes keeps its place until its
-/// session expires, and ties up one lease. Later clients acquire the other free leases within a
+/// Acquires one permit from a semaphore. A waiting client that crashes keeps its place until its
+/// session expires, and ties up one permit. Later clients acquire the other free permits within a
 /// fifth of their session timeout. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
-/// - `permits`: The number of leases that can be held at the same time. Must be at least 1, and
+/// - `permits`: The number of permits that can be held at the same time. Must be at least 1, and
 ///   all clients must use the same value.
 /// - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
 ///   with length 0 means empty data.
@@ -598,10 +598,10 @@ pub extern "C" fn pinfold_semaphore_acquire_remove_when_empty_async(
     })
 }
 
-/// Returns the lease holders, followed by the waiting clients in order.
+/// Returns the permit holders, followed by the waiting clients in order.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
-/// - `permits`: The number of leases that can be held at the same time. Must be at least 1, and
+/// - `permits`: The number of permits that can be held at the same time. Must be at least 1, and
 ///   all clients must use the same value.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_item_count`,
@@ -648,8 +648,8 @@ pub extern "C" fn pinfold_semaphore_participants_async(
     })
 }
 
-/// Applies a list of operations atomically, but only if this client still holds the lock, lease or
-/// leadership. The ownership check is part of the same multi. The call fails with
+/// Applies a list of operations atomically, but only if this client still holds the lock, permit
+/// or leadership. The ownership check is part of the same multi. The call fails with
 /// `PINFOLD_ERR_CLAIM_LOST` if the hold was lost, and with `PINFOLD_ERR_INVALID_HANDLE` if it was
 /// released.
 ///
@@ -695,7 +695,7 @@ pub extern "C" fn pinfold_hold_write_async(
     })
 }
 
-/// Releases a lock or lease. Once the call completes, the next waiting client can acquire it.
+/// Releases a lock or permit. Once the call completes, the next waiting client can acquire it.
 /// Releasing it again does nothing.
 ///
 /// - `recipe`: The handle of the running recipe.

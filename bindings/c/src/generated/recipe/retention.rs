@@ -12,11 +12,11 @@ use pinfold_glue::Op;
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
 
-/// Returns the dead letters of a task queue, oldest task first.
+/// Returns the dead letters of a task queue, oldest job first.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
-/// - `after`: A task ID for pagination. Only dead letters of later tasks are returned. If empty,
-///   the list starts at the oldest task.
+/// - `after`: A job ID for pagination. Only dead letters of later jobs are returned. If empty, the
+///   list starts at the oldest job.
 /// - `limit`: The maximum number of dead letters to return.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_item_count`,
@@ -70,11 +70,11 @@ pub extern "C" fn pinfold_task_queue_dead_letters_async(
     })
 }
 
-/// Returns the dead letters of the given tasks, in the same order. Tasks without a dead letter are
+/// Returns the dead letters of the given jobs, in the same order. Jobs without a dead letter are
 /// skipped.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
-/// - `tasks`: The IDs of the tasks. NULL with count 0 means an empty list.
+/// - `tasks`: The IDs of the jobs. NULL with count 0 means an empty list.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_item_count`,
 ///   `pinfold_reply_item`, `pinfold_reply_task`, `pinfold_reply_attempt`, `pinfold_reply_worker`,
@@ -127,11 +127,11 @@ pub extern "C" fn pinfold_task_queue_dead_letters_of_async(
     })
 }
 
-/// Resubmits a dead letter as a new task and returns the new task's ID. The dead letter is deleted
+/// Resubmits a dead letter as a new job and returns the new job's ID. The dead letter is deleted
 /// in the same multi.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
-/// - `task`: The ID of the task.
+/// - `task`: The ID of the job.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_task`.
 ///
@@ -177,7 +177,7 @@ pub extern "C" fn pinfold_task_queue_replay_async(
 }
 
 /// Resubmits the dead letters that have one of the given causes, and returns the IDs of the new
-/// tasks.
+/// jobs.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `causes`: The causes to select: `failed`, `vanished`, `deadline`, `cancelled` or
@@ -229,11 +229,11 @@ pub extern "C" fn pinfold_task_queue_replay_dead_async(
     })
 }
 
-/// Deletes the result or dead letter of a task, along with its idempotency key. Returns whether a
+/// Deletes the result or dead letter of a job, along with its idempotency key. Returns whether a
 /// result or dead letter existed.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
-/// - `task`: The ID of the task.
+/// - `task`: The ID of the job.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_number`.
 #[unsafe(no_mangle)]

@@ -6,7 +6,7 @@ pub(super) const TOKEN: Arg = opt(
     "token",
     Kind::I64,
     Default::Number(0),
-    "The fencing token from the `assigned` event, which identifies one assignment of the task. 0 \
+    "The fencing token from the `assigned` event, which identifies one assignment of the job. 0 \
      selects the worker's current assignment.",
 );
 pub(super) const REASON: Arg = arg("reason", Kind::Text, "A description of the failure.");
@@ -14,7 +14,7 @@ pub(super) const RETRYABLE: Arg = opt(
     "retryable",
     Kind::Bool,
     Default::Bool(true),
-    "Whether another attempt could succeed. If false, the task becomes a dead letter immediately.",
+    "Whether another attempt could succeed. If false, the job becomes a dead letter immediately.",
 );
 pub(super) const TRACE: Arg = opt(
     "trace",
@@ -26,13 +26,13 @@ pub(super) const TRACE: Arg = opt(
 pub(super) const PROGRESS: Arg =
     arg("data", Kind::Bytes, "Application-defined progress data, up to 16 KiB.");
 pub(super) const RESULT: Arg =
-    arg("result", Kind::Bytes, "The result of the task, up to 1,000,000 bytes.");
+    arg("result", Kind::Bytes, "The result of the job, up to 1,000,000 bytes.");
 
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "task_queue_claim",
-        doc: "Waits until a task is available and claims it, without involving a master. The \
-              returned handle emits a `revoked` event if this client loses the task.",
+        doc: "Waits until a job is available and claims it, without involving a master. The \
+              returned handle emits a `revoked` event if this client loses the job.",
         args: &[
             ROOT,
             arg(
@@ -46,8 +46,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
                 "abilities",
                 Kind::TextList,
                 Default::Empty,
-                "The abilities of this worker, which are matched against each task's `needs`. \
-                 Include `resize()`, for example, to accept tasks named `resize`.",
+                "The abilities of this worker, which are matched against each job's `needs`. \
+                 Include `resize()`, for example, to accept jobs named `resize`.",
             ),
         ],
         result: "claim",
@@ -56,7 +56,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "claim_complete",
-        doc: "Commits the result of a claimed task. A task's result is committed at most once.",
+        doc: "Commits the result of a claimed job. A job's result is committed at most once.",
         args: &[RECIPE, RESULT],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
@@ -64,8 +64,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "claim_fail",
-        doc: "Reports that a claimed task failed. The task is retried until it runs out of \
-              attempts, and then becomes a dead letter that records the reason.",
+        doc: "Reports that a claimed job failed. The job is retried until it runs out of attempts, \
+              and then becomes a dead letter that records the reason.",
         args: &[RECIPE, REASON, RETRYABLE, TRACE],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
@@ -73,7 +73,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "claim_release",
-        doc: "Returns a claimed task to the queue without counting the attempt.",
+        doc: "Returns a claimed job to the queue without counting the attempt.",
         args: &[RECIPE],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
@@ -81,7 +81,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "claim_progress",
-        doc: "Reports progress on a claimed task. Frequent reports are coalesced, and only the \
+        doc: "Reports progress on a claimed job. Frequent reports are coalesced, and only the \
               newest one is written.",
         args: &[RECIPE, PROGRESS],
         result: "done",

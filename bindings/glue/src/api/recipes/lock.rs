@@ -21,7 +21,7 @@ const REMOVE_WHEN_EMPTY: Arg = opt(
 const PERMITS: Arg = arg(
     "permits",
     Kind::U32,
-    "The number of leases that can be held at the same time. Must be at least 1, and all clients \
+    "The number of permits that can be held at the same time. Must be at least 1, and all clients \
      must use the same value.",
 );
 
@@ -76,9 +76,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "semaphore_acquire",
-        doc: "Acquires one lease from a semaphore. A waiting client that crashes keeps its place \
-              until its session expires, and ties up one lease. Later clients acquire the other \
-              free leases within a fifth of their session timeout. Returns null if `wait_ms` \
+        doc: "Acquires one permit from a semaphore. A waiting client that crashes keeps its place \
+              until its session expires, and ties up one permit. Later clients acquire the other \
+              free permits within a fifth of their session timeout. Returns null if `wait_ms` \
               elapses first.",
         args: &[PATH, PERMITS, PARTICIPANT_DATA, WAIT_MS, REMOVE_WHEN_EMPTY],
         result: "nullable_hold",
@@ -87,7 +87,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "semaphore_participants",
-        doc: "Returns the lease holders, followed by the waiting clients in order.",
+        doc: "Returns the permit holders, followed by the waiting clients in order.",
         args: &[PATH, PERMITS],
         result: "participants",
         errors: &[],
@@ -96,7 +96,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "hold_write",
         doc: "Applies a list of operations atomically, but only if this client still holds the \
-              lock, lease or leadership. The ownership check is part of the same multi. The call \
+              lock, permit or leadership. The ownership check is part of the same multi. The call \
               fails with `CLAIM_LOST` if the hold was lost, and with `INVALID_HANDLE` if it was \
               released.",
         args: &[RECIPE, arg("ops", Kind::MultiOps, "The operations to apply, in order.")],
@@ -106,7 +106,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "hold_release",
-        doc: "Releases a lock or lease. Once the call completes, the next waiting client can \
+        doc: "Releases a lock or permit. Once the call completes, the next waiting client can \
               acquire it. Releasing it again does nothing.",
         args: &[RECIPE],
         result: "done",

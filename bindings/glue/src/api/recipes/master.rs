@@ -6,7 +6,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "master_start",
         doc: "Starts a master, which campaigns for leadership of a task queue. While it is the \
-              leader, the master assigns waiting tasks to workers. The master runs until it is \
+              leader, the master assigns waiting jobs to workers. The master runs until it is \
               stopped, and the returned handle emits events about its activity.",
         args: &[
             ROOT,
@@ -15,13 +15,13 @@ pub(super) static OPERATIONS: &[Operation] = &[
                 "max_attempts",
                 Kind::U32,
                 Default::Number(3),
-                "The maximum number of attempts for tasks that do not set their own limit.",
+                "The maximum number of attempts for jobs that do not set their own limit.",
             ),
             opt(
                 "strategy",
                 Kind::AssignmentStrategy,
                 Default::Variant("least_loaded"),
-                "The strategy for choosing a worker for each task.",
+                "The strategy for choosing a worker for each job.",
             ),
             opt(
                 "keep_results_ms",
@@ -51,9 +51,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "master_assign",
-        doc: "Chooses the worker for a task, in response to a `worker_wanted` event from a master \
+        doc: "Chooses the worker for a job, in response to a `worker_wanted` event from a master \
               that uses the `own` strategy. It is safe to respond late. If the worker has left or \
-              is full by then, the master emits the event again. If the task is gone, the call has \
+              is full by then, the master emits the event again. If the job is gone, the call has \
               no effect.",
         args: &[
             RECIPE,
@@ -62,7 +62,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
                 "worker",
                 Kind::Text,
                 Default::Empty,
-                "The ID of one of the workers listed in the event. If empty, the task waits until \
+                "The ID of one of the workers listed in the event. If empty, the job waits until \
                  one of those workers changes or a new worker becomes available.",
             ),
         ],

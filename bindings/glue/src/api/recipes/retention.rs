@@ -8,15 +8,15 @@ const AGE: Arg =
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "task_queue_dead_letters",
-        doc: "Returns the dead letters of a task queue, oldest task first.",
+        doc: "Returns the dead letters of a task queue, oldest job first.",
         args: &[
             ROOT,
             opt(
                 "after",
                 Kind::Text,
                 Default::Empty,
-                "A task ID for pagination. Only dead letters of later tasks are returned. If \
-                 empty, the list starts at the oldest task.",
+                "A job ID for pagination. Only dead letters of later jobs are returned. If empty, \
+                 the list starts at the oldest job.",
             ),
             opt(
                 "limit",
@@ -31,16 +31,16 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "task_queue_dead_letters_of",
-        doc: "Returns the dead letters of the given tasks, in the same order. Tasks without a dead \
+        doc: "Returns the dead letters of the given jobs, in the same order. Jobs without a dead \
               letter are skipped.",
-        args: &[ROOT, arg("tasks", Kind::TextList, "The IDs of the tasks.")],
+        args: &[ROOT, arg("tasks", Kind::TextList, "The IDs of the jobs.")],
         result: "dead_letters",
         errors: &["INVALID_ARGUMENT"],
         ordering: Ordering::Plain,
     },
     Operation {
         name: "task_queue_replay",
-        doc: "Resubmits a dead letter as a new task and returns the new task's ID. The dead letter \
+        doc: "Resubmits a dead letter as a new job and returns the new job's ID. The dead letter \
               is deleted in the same multi.",
         args: &[ROOT, TASK],
         result: "task",
@@ -50,7 +50,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "task_queue_replay_dead",
         doc: "Resubmits the dead letters that have one of the given causes, and returns the IDs of \
-              the new tasks.",
+              the new jobs.",
         args: &[
             ROOT,
             opt(
@@ -67,7 +67,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "task_queue_forget",
-        doc: "Deletes the result or dead letter of a task, along with its idempotency key. Returns \
+        doc: "Deletes the result or dead letter of a job, along with its idempotency key. Returns \
               whether a result or dead letter existed.",
         args: &[ROOT, TASK],
         result: "truth",

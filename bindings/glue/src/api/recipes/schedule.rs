@@ -9,7 +9,7 @@ const SCHEDULE: Arg =
 const ADD_ARGS: &[Arg] = &with_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
     ROOT,
     SCHEDULE,
-    arg("payload", Kind::Bytes, "The payload of each task, up to 500,000 bytes."),
+    arg("payload", Kind::Bytes, "The payload of each job, up to 500,000 bytes."),
     opt(
         "cron",
         Kind::Text,
@@ -29,8 +29,7 @@ const ADD_ARGS: &[Arg] = &with_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
         "every_ms",
         Kind::I64,
         Default::Number(0),
-        "The interval between tasks, in milliseconds. Must be at least 100, or 0 when \
-         using `cron`.",
+        "The interval between jobs, in milliseconds. Must be at least 100, or 0 when using `cron`.",
     ),
     opt(
         "missed",
@@ -44,9 +43,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "schedule_add",
         doc: "Adds a schedule that is timed by either `cron` or `every_ms`. The leading master \
-              submits one task each time the schedule is due. Adding an identical schedule again \
+              submits one job each time the schedule is due. Adding an identical schedule again \
               has no effect, and a different definition replaces the existing schedule of that \
-              name. Scheduled tasks cannot use the `delay_ms`, `not_before_ms` or `key` options.",
+              name. Scheduled jobs cannot use the `delay_ms`, `not_before_ms` or `key` options.",
         args: ADD_ARGS,
         result: "done",
         errors: &["INVALID_ARGUMENT"],
@@ -54,7 +53,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "schedule_add_skip_overlap",
-        doc: "Adds a schedule that skips a run while the task of its previous run is waiting, \
+        doc: "Adds a schedule that skips a run while the job of its previous run is waiting, \
               running or waiting for a retry. A skipped run is not made up for later. In all other \
               respects, the schedule is like any other.",
         args: ADD_ARGS,
@@ -93,7 +92,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "schedule_remove",
-        doc: "Removes a schedule and returns whether it existed. Tasks that were already submitted \
+        doc: "Removes a schedule and returns whether it existed. Jobs that were already submitted \
               are not affected.",
         args: &[ROOT, SCHEDULE],
         result: "truth",
@@ -102,7 +101,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "schedule_pause",
-        doc: "Pauses a schedule. The master submits no tasks for the schedule until it is resumed.",
+        doc: "Pauses a schedule. The master submits no jobs for the schedule until it is resumed.",
         args: &[ROOT, SCHEDULE],
         result: "done",
         errors: &["NO_NODE"],
@@ -118,8 +117,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "schedule_run",
-        doc: "Submits the schedule's task immediately, in addition to the regular runs, and \
-              returns the task's ID.",
+        doc: "Submits the schedule's job immediately, in addition to the regular runs, and returns \
+              the job's ID.",
         args: &[ROOT, SCHEDULE],
         result: "task",
         errors: &["NO_NODE"],

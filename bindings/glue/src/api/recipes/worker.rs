@@ -6,7 +6,7 @@ use super::{Default, Kind, Operation, Ordering, RECIPE, ROOT, TASK, arg, opt};
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "worker_start",
-        doc: "Registers a worker. The returned handle emits an `assigned` event for each task that \
+        doc: "Registers a worker. The returned handle emits an `assigned` event for each job that \
               the worker receives. If a live worker has the same ID, the call waits until that \
               worker is gone.",
         args: &[
@@ -21,15 +21,15 @@ pub(super) static OPERATIONS: &[Operation] = &[
                 "capacity",
                 Kind::U32,
                 Default::Number(1),
-                "The maximum number of tasks that the worker processes at the same time.",
+                "The maximum number of jobs that the worker processes at the same time.",
             ),
             opt(
                 "abilities",
                 Kind::TextList,
                 Default::Empty,
-                "The abilities of this worker, which are matched against each task's `needs`. An \
-                 entry such as `resize()` declares a handler for tasks named `resize`. A worker \
-                 with named handlers receives unnamed tasks only if it also lists `()`.",
+                "The abilities of this worker, which are matched against each job's `needs`. An \
+                 entry such as `resize()` declares a handler for jobs named `resize`. A worker \
+                 with named handlers receives unnamed jobs only if it also lists `()`.",
             ),
         ],
         result: "recipe",
@@ -38,9 +38,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_complete",
-        doc: "Commits the result of an assigned task. A task's result is committed at most once. \
-              If the result is rejected while the worker still owns the task, the attempt fails \
-              with the rejection as its reason.",
+        doc: "Commits the result of an assigned job. A job's result is committed at most once. If \
+              the result is rejected while the worker still owns the job, the attempt fails with \
+              the rejection as its reason.",
         args: &[RECIPE, TASK, RESULT, TOKEN],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
@@ -48,7 +48,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_fail",
-        doc: "Reports that an assigned task failed. The task is retried until it runs out of \
+        doc: "Reports that an assigned job failed. The job is retried until it runs out of \
               attempts. The worker's handle also emits a `task_failed` event.",
         args: &[RECIPE, TASK, REASON, TOKEN, RETRYABLE, TRACE],
         result: "done",
@@ -57,8 +57,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_retry",
-        doc: "Reports that an assigned task failed, and sets the delay before its next attempt. \
-              The attempt counts, so the task becomes a dead letter if it was the last one. The \
+        doc: "Reports that an assigned job failed, and sets the delay before its next attempt. The \
+              attempt counts, so the job becomes a dead letter if it was the last one. The \
               worker's handle also emits a `task_failed` event.",
         args: &[
             RECIPE,
@@ -66,7 +66,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
             arg(
                 "delay_ms",
                 Kind::I64,
-                "The delay before the next attempt, in milliseconds. It replaces the task's \
+                "The delay before the next attempt, in milliseconds. It replaces the job's \
                  backoff.",
             ),
             REASON,
@@ -79,7 +79,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_release",
-        doc: "Returns an assigned task to the queue for other workers, without counting the \
+        doc: "Returns an assigned job to the queue for other workers, without counting the \
               attempt.",
         args: &[RECIPE, TASK, TOKEN],
         result: "done",
@@ -88,8 +88,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_progress",
-        doc: "Reports progress on an assigned task. The report also counts as a heartbeat. \
-              Frequent reports are coalesced, and only the newest one is written.",
+        doc: "Reports progress on an assigned job. The report also counts as a heartbeat. Frequent \
+              reports are coalesced, and only the newest one is written.",
         args: &[RECIPE, TASK, PROGRESS, TOKEN],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
@@ -97,9 +97,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_pause",
-        doc: "Stops accepting new tasks until the worker is resumed. The worker continues its \
-              current tasks. The pause is visible to the master once the call completes, but a \
-              task that was being assigned at that moment may still arrive.",
+        doc: "Stops accepting new jobs until the worker is resumed. The worker continues its \
+              current jobs. The pause is visible to the master once the call completes, but a job \
+              that was being assigned at that moment may still arrive.",
         args: &[RECIPE],
         result: "done",
         errors: &["INVALID_HANDLE"],
@@ -107,7 +107,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_resume",
-        doc: "Resumes accepting new tasks.",
+        doc: "Resumes accepting new jobs.",
         args: &[RECIPE],
         result: "done",
         errors: &["INVALID_HANDLE"],
@@ -115,8 +115,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_drain",
-        doc: "Stops accepting new tasks, and waits until the current tasks have finished and the \
-              worker has unregistered. Do not wait for this call in a task handler, because the \
+        doc: "Stops accepting new jobs, and waits until the current jobs have finished and the \
+              worker has unregistered. Do not wait for this call in a handler, because the \
               handler would wait for itself.",
         args: &[RECIPE],
         result: "done",
@@ -125,16 +125,16 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_stop",
-        doc: "Stops the worker and returns its unfinished tasks to the queue without counting \
-              their attempts. Succeeds if the worker has already stopped.",
+        doc: "Stops the worker and returns its unfinished jobs to the queue without counting their \
+              attempts. Succeeds if the worker has already stopped.",
         args: &[
             RECIPE,
             opt(
                 "grace_ms",
                 Kind::I64,
                 Default::Number(0),
-                "How long to wait for the current tasks to finish before stopping, in \
-                 milliseconds. The worker accepts no new tasks during this time.",
+                "How long to wait for the current jobs to finish before stopping, in milliseconds. \
+                 The worker accepts no new jobs during this time.",
             ),
         ],
         result: "done",

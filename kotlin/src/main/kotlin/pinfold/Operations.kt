@@ -337,7 +337,7 @@ public abstract class ServerOperations internal constructor() {
 
     /**
      * Moves the server's wall clock forward or backward. This affects znode timestamps and TTLs,
-     * and task schedules follow within a minute. Session timeouts are not affected.
+     * and job schedules follow within a minute. Session timeouts are not affected.
      *
      * @param by The amount to move the clock by, in milliseconds. A negative amount moves it
      * backward.

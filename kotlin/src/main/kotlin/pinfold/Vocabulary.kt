@@ -318,14 +318,14 @@ public enum class ElectionLayout(internal val value: Int) {
     KAZOO(3),
 }
 
-/** The strategy that a master uses to choose a worker for a task. */
+/** The strategy that a master uses to choose a worker for a job. */
 public enum class AssignmentStrategy(internal val value: Int) {
     /** Chooses the worker with the lowest load relative to its capacity. */
     LEAST_LOADED(0),
     /** Chooses each worker in turn, in order of ID. */
     ROUND_ROBIN(1),
     /**
-     * Lets the application choose. The master emits a `worker_wanted` event for each task, and the
+     * Lets the application choose. The master emits a `worker_wanted` event for each job, and the
      * application responds by calling `master_assign`.
      */
     OWN(2),
@@ -336,11 +336,11 @@ public enum class AssignmentStrategy(internal val value: Int) {
  * is due or during the following minute.
  */
 public enum class MissedTimes(internal val value: Int) {
-    /** Submits a single task for the most recent missed run. */
+    /** Submits a single job for the most recent missed run. */
     ONCE(0),
-    /** Submits a task for each missed run, up to the 1,000 most recent. */
+    /** Submits a job for each missed run, up to the 1,000 most recent. */
     ALL(1),
-    /** Submits no tasks for missed runs. */
+    /** Submits no jobs for missed runs. */
     SKIP(2),
 }
 
@@ -426,7 +426,7 @@ internal enum class RecipeEventKind(internal val value: Int) {
     /** This candidate lost leadership. Stop acting as the leader immediately. */
     LEADERSHIP_LOST(1),
     /**
-     * This client lost a lock, lease, queue item, group membership or place in a double barrier.
+     * This client lost a lock, permit, queue item, group membership or place in a double barrier.
      * Stop the work that depends on it immediately.
      */
     LOST(2),
@@ -441,17 +441,17 @@ internal enum class RecipeEventKind(internal val value: Int) {
     MASTER_DEPOSED(11),
     /** A worker registered. */
     WORKER_JOINED(12),
-    /** A worker stopped or lost its session. Its tasks are reassigned to other workers. */
+    /** A worker stopped or lost its session. Its jobs are reassigned to other workers. */
     WORKER_LEFT(13),
-    /** A task was assigned to a worker. */
+    /** A job was assigned to a worker. */
     TASK_ASSIGNED(14),
-    /** A task was taken back from a worker that left or missed a deadline. */
+    /** A job was taken back from a worker that left or missed a deadline. */
     TASK_REASSIGNED(15),
-    /** The result of a task was committed. */
+    /** The result of a job was committed. */
     TASK_COMPLETED(16),
-    /** A task failed permanently and became a dead letter. */
+    /** A job failed permanently and became a dead letter. */
     TASK_DEAD(17),
-    /** A worker reported progress on a task. `data` is the report. */
+    /** A worker reported progress on a job. `data` is the report. */
     TASK_PROGRESS(18),
     /**
      * The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a JSON
@@ -459,9 +459,9 @@ internal enum class RecipeEventKind(internal val value: Int) {
      * element of `workers` has the fields `worker`, `load`, `capacity` and `abilities`.
      */
     WORKER_WANTED(19),
-    /** A task was assigned to this worker. Process the task, then complete it or fail it. */
+    /** A job was assigned to this worker. Process the job, then complete it or fail it. */
     ASSIGNED(20),
-    /** A task was taken away from this worker. Stop working on the task. */
+    /** A job was taken away from this worker. Stop working on the job. */
     REVOKED(21),
     /**
      * The recipe's session has ended or may be about to expire. All of the recipe's work has been
@@ -472,7 +472,7 @@ internal enum class RecipeEventKind(internal val value: Int) {
     /** The recipe resumed in a new session. */
     SESSION_RENEWED(23),
     /**
-     * This worker failed an attempt at a task. `reason` describes the failure and `payload` is the
+     * This worker failed an attempt at a job. `reason` describes the failure and `payload` is the
      * stack trace.
      */
     TASK_FAILED(24),
@@ -670,12 +670,12 @@ public class ServerOptions internal constructor() {
 }
 
 /**
- * Options that control the scheduling, retries and deadlines of a task. The leading master enforces
- * the deadlines. In a queue without a master, the clients that claim tasks enforce them.
+ * Options that control the scheduling, retries and deadlines of a job. The leading master enforces
+ * the deadlines. In a queue without a master, the clients that claim jobs enforce them.
  */
 public class SubmitOptions internal constructor() {
     /**
-     * The maximum number of attempts before the task becomes a dead letter. 0 uses the master's
+     * The maximum number of attempts before the job becomes a dead letter. 0 uses the master's
      * setting, or 3 in a queue without a master.
      */
     public var maxAttempts: Int = 0
@@ -692,64 +692,61 @@ public class SubmitOptions internal constructor() {
      */
     public var maxBackoff: Duration = 60.seconds
 
-    /** The time after submission before the task can be assigned, in milliseconds. */
+    /** The time after submission before the job can be assigned, in milliseconds. */
     public var delay: Duration = Duration.ZERO
 
     /**
-     * The earliest time at which the task can be assigned, in milliseconds since the Unix epoch. 0
+     * The earliest time at which the job can be assigned, in milliseconds since the Unix epoch. 0
      * sets no such time.
      */
     public var notBefore: Instant? = null
 
     /**
-     * The priority of the task. Higher priorities are assigned first, and tasks of equal priority
-     * are assigned oldest first. Low-priority tasks are never starved indefinitely.
+     * The priority of the job. Higher priorities are assigned first, and jobs of equal priority are
+     * assigned oldest first. Low-priority jobs are never starved indefinitely.
      */
     public var priority: Int = 0
 
-    /**
-     * The abilities that the task requires. Only a worker that has all of them receives the task.
-     */
+    /** The abilities that the job requires. Only a worker that has all of them receives the job. */
     public var needs: List<String> = emptyList()
 
     /**
-     * An idempotency key. While a task with this key is waiting or assigned, or its result or dead
-     * letter is kept, submitting with the same key returns that task. If empty, the task has no
-     * key.
+     * An idempotency key. While a job with this key is waiting or assigned, or its result or dead
+     * letter is kept, submitting with the same key returns that job. If empty, the job has no key.
      */
     public var key: String = ""
 
     /**
-     * How long the task may wait for a worker once it is due, in milliseconds. After this time it
+     * How long the job may wait for a worker once it is due, in milliseconds. After this time it
      * becomes a dead letter. 0 means no limit.
      */
     public var scheduleToStart: Duration = Duration.ZERO
 
     /**
-     * The time limit for one attempt, in milliseconds. After this time the task is revoked and the
-     * attempt counts as failed. With 0, the task stays assigned for as long as its worker is alive.
+     * The time limit for one attempt, in milliseconds. After this time the job is revoked and the
+     * attempt counts as failed. With 0, the job stays assigned for as long as its worker is alive.
      */
     public var startToClose: Duration = Duration.ZERO
 
     /**
-     * The maximum time between progress reports, in milliseconds. After this time the task is
+     * The maximum time between progress reports, in milliseconds. After this time the job is
      * revoked and the attempt counts as failed. With 0, a hung worker is not detected.
      */
     public var heartbeat: Duration = Duration.ZERO
 
     /**
-     * The name of the handler for the task. Only a worker that has a handler with this name
-     * receives the task. If empty, the unnamed handler is used.
+     * The name of the handler for the job. Only a worker that has a handler with this name receives
+     * the job. If empty, the unnamed handler is used.
      */
     public var name: String = ""
 
     /**
-     * The key for `max_running` and `max_starts`. Tasks with the same key share these limits, which
-     * the master enforces across all workers. If empty, the task's name is the key.
+     * The key for `max_running` and `max_starts`. Jobs with the same key share these limits, which
+     * the master enforces across all workers. If empty, the job's name is the key.
      */
     public var limitKey: String = ""
 
-    /** The maximum number of tasks with the same `limit_key` that run at once. 0 means no limit. */
+    /** The maximum number of jobs with the same `limit_key` that run at once. 0 means no limit. */
     public var maxRunning: Int = 0
 
     /**
@@ -762,19 +759,19 @@ public class SubmitOptions internal constructor() {
     public var period: Duration = Duration.ZERO
 
     /**
-     * Strings that the queue keeps with the task and never reads, such as a request ID. They take
-     * at most 4,096 bytes as JSON. A name must not be empty or contain `=`.
+     * Strings that the queue keeps with the job and never reads, such as a request ID. They take at
+     * most 4,096 bytes as JSON. A name must not be empty or contain `=`.
      */
     public var metadata: Map<String, String> = emptyMap()
 
     /**
-     * Makes the submission fail with `QUEUE_FULL` if more than this number of tasks would be
-     * waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no limit.
+     * Makes the submission fail with `QUEUE_FULL` if more than this number of jobs would be waiting
+     * in the queue. Concurrent submitters can exceed it slightly. 0 means no limit.
      */
     public var maxWaiting: Int = 0
 
     /**
-     * The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
+     * The age at which the master deletes this job's result, in milliseconds. 0 uses the master's
      * `keep_results_ms`, and -1 keeps the result forever.
      */
     public var keepResult: Duration = Duration.ZERO
@@ -783,38 +780,38 @@ public class SubmitOptions internal constructor() {
     public var backoffJitter: Double = 0.0
 
     /**
-     * How long an earlier task with the same `key` prevents a new one: until it is `started`,
+     * How long an earlier job with the same `key` prevents a new one: until it is `started`,
      * `finished` or `deleted`. The default is `deleted`, or `started` with `replace`.
      */
     public var keyUntil: String = ""
 
     /**
-     * Whether to replace the payload, the delay and the other options of the task with the same
-     * `key`, if that task has not started.
+     * Whether to replace the payload, the delay and the other options of the job with the same
+     * `key`, if that job has not started.
      */
     public var replace: Boolean = false
 
     /**
-     * The IDs of up to 10,000 tasks of the same queue that must be done before this task starts. If
-     * one of them fails or is cancelled, this task fails and names it.
+     * The IDs of up to 10,000 jobs of the same queue that must be done before this job starts. If
+     * one of them fails or is cancelled, this job fails and names it.
      */
     public var after: List<String> = emptyList()
 
     /**
-     * The name of a handler for which a task is submitted when this task becomes a dead letter,
+     * The name of a handler for which a job is submitted when this job becomes a dead letter,
      * whatever the cause. Its payload describes the failure in JSON.
      */
     public var onFailure: String = ""
 
     /**
-     * Whether the last attempt may share a process under `pinfold work --concurrency`. A task with
-     * only one attempt then fails if that process ends because of another task.
+     * Whether the last attempt may share a process under `pinfold work --concurrency`. A job with
+     * only one attempt then fails if that process ends because of another job.
      */
     public var shareLastAttempt: Boolean = false
 
     /**
      * A key such as a customer, of at most 255 bytes. Within a priority, the keys that have waiting
-     * tasks take turns. Each name's keyless tasks share a turn.
+     * jobs take turns. Each name's keyless jobs share a turn.
      */
     public var fairnessKey: String = ""
 
@@ -1004,7 +1001,7 @@ internal fun watchEventOf(value: Value): WatchEvent {
     )
 }
 
-/** A lock, lease, leadership or group membership that this client holds. */
+/** A lock, permit, leadership or group membership that this client holds. */
 internal data class HoldFields(
     /** The handle to pass when releasing, resigning or leaving. */
     internal val recipe: Long,
@@ -1026,7 +1023,7 @@ internal fun holdOf(value: Value): HoldFields {
     )
 }
 
-/** A client that holds or is waiting for a lock, lease or leadership. */
+/** A client that holds or is waiting for a lock, permit or leadership. */
 public data class Participant(
     /** The data that the participant supplied when it joined. */
     public val data: ByteArray,
@@ -1219,19 +1216,19 @@ internal fun consumptionOf(value: Value): ConsumptionFields {
     )
 }
 
-/** A task that this client has claimed. */
+/** A job that this client has claimed. */
 internal data class ClaimFields(
-    /** The handle to pass when completing, failing or releasing the task. */
+    /** The handle to pass when completing, failing or releasing the job. */
     internal val recipe: Long,
-    /** The ID of the task. */
+    /** The ID of the job. */
     internal val task: String,
-    /** The payload of the task. */
+    /** The payload of the job. */
     internal val payload: ByteArray,
     /** The attempt number, starting at 1. */
     internal val attempt: Int,
-    /** The fencing token, which increases each time the task is assigned or claimed. */
+    /** The fencing token, which increases each time the job is assigned or claimed. */
     internal val token: Long,
-    /** The name of the task's handler, or empty if the task is unnamed. */
+    /** The name of the job's handler, or empty if the job is unnamed. */
     internal val name: String,
 )
 
@@ -1247,13 +1244,13 @@ internal fun claimOf(value: Value): ClaimFields {
     )
 }
 
-/** The committed result of a task. */
+/** The committed result of a job. */
 public data class TaskResult(
-    /** The ID of the task. */
+    /** The ID of the job. */
     public val task: String,
     /** The number of the attempt that succeeded, starting at 1. */
     public val attempt: Int,
-    /** The ID of the worker that completed the task. */
+    /** The ID of the worker that completed the job. */
     public val worker: String,
     /** The result that the worker committed. */
     public val result: ByteArray,
@@ -1282,37 +1279,37 @@ internal fun taskResultOf(value: Value): TaskResult {
     )
 }
 
-/** The state of a task and the outcome of its last attempt. */
+/** The state of a job and the outcome of its last attempt. */
 public data class TaskStatus(
-    /** The ID of the task. */
+    /** The ID of the job. */
     public val task: String,
     /** @suppress The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`. */
     public val place: String,
     /**
-     * The number of the next attempt for a waiting task, the current attempt for an assigned task,
-     * or the last attempt for a finished task.
+     * The number of the next attempt for a waiting job, the current attempt for an assigned job, or
+     * the last attempt for a finished job.
      */
     public val attempt: Int,
     /**
-     * The ID of the worker that is processing or has finished the task, or empty if there is no
-     * such worker.
+     * The ID of the worker that is processing or has finished the job, or empty if there is no such
+     * worker.
      */
     public val worker: String,
     /**
-     * The reason why the task became a dead letter or its previous attempt failed, one of `failed`,
+     * The reason why the job became a dead letter or its previous attempt failed, one of `failed`,
      * `vanished`, `deadline`, `cancelled` or `unreadable`. Empty if no attempt has failed.
      */
     public val cause: String,
     /** A human-readable description of the failure. */
     public val reason: String,
     /**
-     * The reason why a waiting task is unassigned: it is not due yet, the queue is paused, or no
-     * registered worker can process it. Empty if the task is only waiting for its turn. For an
-     * assigned task, this is empty once the worker has started it.
+     * The reason why a waiting job is unassigned: it is not due yet, the queue is paused, or no
+     * registered worker can process it. Empty if the job is only waiting for its turn. For an
+     * assigned job, this is empty once the worker has started it.
      */
     public val waitsFor: String,
 ) {
-    /** The state of the task, one of `waiting`, `assigned`, `done` or `dead`. */
+    /** The state of the job, one of `waiting`, `assigned`, `done` or `dead`. */
     public val state: String get() = place
 }
 
@@ -1329,13 +1326,13 @@ internal fun taskStatusOf(value: Value): TaskStatus {
     )
 }
 
-/** The number of tasks in each state, and the workers and master of a queue. */
+/** The number of jobs in each state, and the workers and master of a queue. */
 public data class QueueCounts(
-    /** The number of tasks that are waiting for a worker. */
+    /** The number of jobs that are waiting for a worker. */
     public val waiting: Int,
-    /** The number of tasks that are assigned to a worker. */
+    /** The number of jobs that are assigned to a worker. */
     public val assigned: Int,
-    /** The number of tasks that have a committed result. */
+    /** The number of jobs that have a committed result. */
     public val done: Int,
     /** The number of dead letters. */
     public val dead: Int,
@@ -1373,15 +1370,15 @@ internal fun queueCountsOf(value: Value): QueueCounts {
 }
 
 /**
- * The metrics of a task queue. Latencies cover the most recent tasks whose results are still kept,
- * up to 1,000 tasks.
+ * The metrics of a task queue. Latencies cover the most recent jobs whose results are still kept,
+ * up to 1,000 jobs.
  */
 public data class QueueMetrics(
-    /** The number of waiting tasks, including delayed ones. */
+    /** The number of waiting jobs, including delayed ones. */
     public val waiting: Long,
-    /** The number of tasks that are assigned to a worker. */
+    /** The number of jobs that are assigned to a worker. */
     public val assigned: Long,
-    /** The number of tasks that have a committed result. */
+    /** The number of jobs that have a committed result. */
     public val done: Long,
     /** The number of dead letters. */
     public val dead: Long,
@@ -1390,12 +1387,12 @@ public data class QueueMetrics(
     /** Whether the queue is paused. */
     public val isPaused: Boolean,
     /**
-     * The longest time for which a waiting task has been due, in milliseconds, or -1 if no task is
+     * The longest time for which a waiting job has been due, in milliseconds, or -1 if no job is
      * due.
      */
     public val oldestWaiting: Duration,
     /**
-     * The number of tasks in the wait time statistics. Wait time runs from submission, or from the
+     * The number of jobs in the wait time statistics. Wait time runs from submission, or from the
      * end of the last delay, to the start of the successful attempt.
      */
     public val waitedCount: Long,
@@ -1408,7 +1405,7 @@ public data class QueueMetrics(
     /** The maximum wait time, in milliseconds. */
     public val waitedMax: Duration,
     /**
-     * The number of tasks in the processing time statistics. Processing time runs from the start of
+     * The number of jobs in the processing time statistics. Processing time runs from the start of
      * the successful attempt to its result.
      */
     public val workedCount: Long,
@@ -1425,7 +1422,7 @@ public data class QueueMetrics(
     /** The estimated total size of the dead letters, in bytes. */
     public val deadBytes: Long,
     /**
-     * The number of waiting tasks that are not due yet. It is an estimate if more than 10,000 tasks
+     * The number of waiting jobs that are not due yet. It is an estimate if more than 10,000 jobs
      * or 16 MiB are waiting.
      */
     public val delayed: Long = 0,
@@ -1457,29 +1454,29 @@ internal fun queueMetricsOf(value: Value): QueueMetrics {
     )
 }
 
-/** The record of a task that failed permanently or was cancelled. */
+/** The record of a job that failed permanently or was cancelled. */
 public data class DeadLetter(
-    /** The ID of the task. */
+    /** The ID of the job. */
     public val task: String,
-    /** The number of the last attempt, or 0 if the znode was not a valid task record. */
+    /** The number of the last attempt, or 0 if the znode was not a valid job record. */
     public val attempt: Int,
-    /** The ID of the worker that was processing the task, or empty if it was unassigned. */
+    /** The ID of the worker that was processing the job, or empty if it was unassigned. */
     public val worker: String,
     /**
-     * The reason why the task became a dead letter, one of `failed`, `vanished`, `deadline`,
+     * The reason why the job became a dead letter, one of `failed`, `vanished`, `deadline`,
      * `cancelled` or `unreadable`.
      */
     public val cause: String,
     /** A human-readable description of the failure. */
     public val reason: String,
     /**
-     * The time when the task became a dead letter, in milliseconds since the Unix epoch, or 0 if
+     * The time when the job became a dead letter, in milliseconds since the Unix epoch, or 0 if
      * unknown.
      */
     public val ended: Instant?,
     /** The payload that was submitted. */
     public val payload: ByteArray,
-    /** The name of the task's handler, or empty if the task is unnamed. */
+    /** The name of the job's handler, or empty if the job is unnamed. */
     public val name: String,
     /**
      * The stack trace of the last exception that the handler threw, or empty if none was recorded.
@@ -1520,7 +1517,7 @@ internal fun deadLetterOf(value: Value): DeadLetter {
     )
 }
 
-/** A schedule that submits tasks at recurring times. */
+/** A schedule that submits jobs at recurring times. */
 public data class Schedule(
     /** The name of the schedule. */
     public val name: String,
@@ -1528,7 +1525,7 @@ public data class Schedule(
     public val cron: String,
     /** The time zone in which the cron expression is evaluated. */
     public val zone: String,
-    /** The interval between tasks, in milliseconds, or 0 for a cron schedule. */
+    /** The interval between jobs, in milliseconds, or 0 for a cron schedule. */
     public val every: Duration,
     /**
      * The policy for scheduled runs that were missed. A run is missed if no master is available
@@ -1547,7 +1544,7 @@ public data class Schedule(
      * is paused.
      */
     public val next: Instant?,
-    /** The payload of each task. */
+    /** The payload of each job. */
     public val payload: ByteArray,
 ) {
     private fun contents(): List<Any?> =
@@ -1584,13 +1581,13 @@ internal fun scheduleOf(value: Value): Schedule {
     )
 }
 
-/** A task for which the master needs a worker. */
+/** A job for which the master needs a worker. */
 public data class WaitingTask(
-    /** The ID of the task. */
+    /** The ID of the job. */
     public val task: String,
     /**
-     * The priority of the task, where higher is more urgent. The master has already taken the
-     * priority into account when selecting this task.
+     * The priority of the job, where higher is more urgent. The master has already taken the
+     * priority into account when selecting this job.
      */
     public val priority: Int,
     /** The attempt number, starting at 1. */
@@ -1612,15 +1609,15 @@ internal fun waitingTaskOf(value: Value): WaitingTask {
     )
 }
 
-/** A worker that has spare capacity and the abilities that a task requires. */
+/** A worker that has spare capacity and the abilities that a job requires. */
 public data class FreeWorker(
     /** The ID of the worker. */
     public val worker: String,
     /**
-     * The number of tasks assigned to the worker, including assignments that are still in flight.
+     * The number of jobs assigned to the worker, including assignments that are still in flight.
      */
     public val load: Int,
-    /** The maximum number of tasks that the worker processes at the same time. */
+    /** The maximum number of jobs that the worker processes at the same time. */
     public val capacity: Int,
     /** The abilities of the worker. */
     public val abilities: List<String>,
@@ -1643,17 +1640,17 @@ internal fun freeWorkerOf(value: Value): FreeWorker {
 internal data class RecipeEvent(
     /** The type of an event emitted by a running recipe. */
     internal val kind: RecipeEventKind,
-    /** The ID of the task. */
+    /** The ID of the job. */
     internal val task: String,
     /** The ID of the worker or group member. */
     internal val worker: String,
     /**
-     * The data of the event, which depends on its kind. For example, this is the task's payload for
-     * `assigned`, a JSON description of the task for `worker_wanted`, and the stack trace for
+     * The data of the event, which depends on its kind. For example, this is the job's payload for
+     * `assigned`, a JSON description of the job for `worker_wanted`, and the stack trace for
      * `task_failed`.
      */
     internal val payload: ByteArray,
-    /** The attempt number of a task, starting at 1, or the capacity of a group member. */
+    /** The attempt number of a job, starting at 1, or the capacity of a group member. */
     internal val attempt: Int,
     /**
      * The fencing token, for events such as `master_elected` and `assigned`. Cache and persistent
@@ -1667,8 +1664,7 @@ internal data class RecipeEvent(
     /** The path of the znode, for cache and persistent node events. */
     internal val path: String,
     /**
-     * The name of the item for partitioner events, or the name of the task's handler for
-     * `assigned`.
+     * The name of the item for partitioner events, or the name of the job's handler for `assigned`.
      */
     internal val item: String,
 )
