@@ -11,7 +11,8 @@ use crate::output::Progress;
 
 /// The highest value to which requests can advance a counter.
 pub(in crate::commands) const MAX_SEQUENCE: u64 = i32::MAX as u64;
-/// The number of steps from which advancing counters takes noticeable time.
+/// The number of steps from which advancing counters takes noticeable time. The skips of znodes
+/// that have never had a sequential child are only copied if they take fewer steps in total.
 const MANY_STEPS: u32 = 1_000_000;
 /// The number of steps that a copy takes at most for the skips of a restore. They add about a
 /// gigabyte to the target's log.
