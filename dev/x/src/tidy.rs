@@ -4,6 +4,7 @@
 mod directories;
 mod imports;
 mod layers;
+mod lock_files;
 mod prebuilt;
 mod shell_blocks;
 mod sources;
@@ -20,6 +21,7 @@ pub(crate) fn check() -> Result<()> {
         directories::violations()?,
         sources::violations()?,
         prebuilt::violations()?,
+        lock_files::violations()?,
         shell_blocks::violations()?,
     ];
     let violations = violations.concat();
