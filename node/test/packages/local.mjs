@@ -2,11 +2,12 @@
 // may ask the registry for a name of this project, because a stranger could own that name.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { test } from "node:test";
+import { before, describe, test } from "node:test";
 import {
   assertUsable,
+  assertUsableInYarn,
   bun,
   packageDir,
   packagesIn,
@@ -16,6 +17,9 @@ import {
   requests,
   tarball,
   temporaryDir,
+  version,
+  YARN_SETTINGS,
+  yarn,
 } from "./registry.mjs";
 
 function assertOnlyThirdPartyRequests() {
@@ -78,15 +82,65 @@ function prebuiltCargo() {
   return dir;
 }
 
-test("npm, from git", async () => {
-  const modules = join(packageDir, "node_modules");
-  await publishInstalled([
-    join(modules, "@opentelemetry/api"),
-    join(modules, "typescript"),
-    ...packagesIn(join(modules, "@typescript")),
-  ]);
-  const shop = project({ PATH: prebuiltCargo() + delimiter + process.env.PATH });
-  await shop.run("npm", "install", "--allow-git=root", `git+file://${join(packageDir, "..")}`);
-  await assertUsable(shop);
-  assertOnlyThirdPartyRequests();
+/**
+ * Returns a package that poses as a later release of TypeScript, and has no compiler. A build fails
+ * if it takes the newest release in the range instead of the tested one.
+ */
+function emptyCompiler() {
+  const dir = temporaryDir();
+  const tested = readFileSync(join(packageDir, "node_modules/typescript/package.json"), "utf8");
+  const [major, minor] = JSON.parse(tested).version.split(".").map(Number);
+  const manifest = { name: "typescript", version: `${major}.${minor + 1}.0` };
+  writeFileSync(join(dir, "package.json"), JSON.stringify(manifest));
+  return dir;
+}
+
+describe("from git", () => {
+  const repository = join(packageDir, "..");
+  const url = `git+file://${repository}`;
+  const PATH = prebuiltCargo() + delimiter + process.env.PATH;
+
+  before(async () => {
+    const modules = join(packageDir, "node_modules");
+    await publishInstalled([
+      join(modules, "@opentelemetry/api"),
+      join(modules, "typescript"),
+      ...packagesIn(join(modules, "@typescript")),
+      emptyCompiler(),
+    ]);
+  });
+
+  test("npm", async () => {
+    const shop = project({ PATH });
+    await shop.run("npm", "install", "--allow-git=root", url);
+    await assertUsable(shop);
+    assertOnlyThirdPartyRequests();
+  });
+
+  test("Yarn", async () => {
+    // Yarn rejects a file URL, so git maps another address to the repository.
+    const address = "https://git.invalid/pinfold.git";
+    const shop = project({
+      ...YARN_SETTINGS,
+      PATH,
+      GIT_CONFIG_COUNT: "1",
+      GIT_CONFIG_KEY_0: `url.file://${repository}.insteadOf`,
+      GIT_CONFIG_VALUE_0: address,
+    });
+
+    writeFileSync(join(shop.dir, ".yarnrc.yml"), `approvedGitRepositories: ["${address}"]\n`);
+    await shop.run("node", yarn, "add", `pinfold@git+${address}`);
+    await assertUsableInYarn(shop);
+    assertOnlyThirdPartyRequests();
+  });
+
+  test("npm pack creates a tarball that needs no script", async () => {
+    const builder = project({ PATH });
+    await builder.run("npm", "pack", "--allow-git=all", url);
+
+    const shop = project();
+    const packed = join(builder.dir, `pinfold-${version}.tgz`);
+    await shop.run("npm", "install", "--ignore-scripts", packed);
+    await assertUsable(shop);
+  });
 });

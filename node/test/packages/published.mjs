@@ -9,6 +9,7 @@ import { build } from "esbuild";
 import { platformName } from "../../dist/host/platform.js";
 import {
   assertUsable,
+  assertUsableInYarn,
   bun,
   packageDir,
   pnpm,
@@ -20,6 +21,7 @@ import {
   tarball,
   temporaryDir,
   version,
+  YARN_SETTINGS,
   yarn,
 } from "./registry.mjs";
 
@@ -165,16 +167,9 @@ test("npm refuses to install on Windows, and names WSL", async () => {
 
 for (const linker of ["node-modules", "pnp"]) {
   test(`Yarn loads the module and runs the program with the linker ${linker}`, async () => {
-    const { run } = project({
-      YARN_ENABLE_TELEMETRY: "0",
-      YARN_NODE_LINKER: linker,
-      YARN_NPM_MINIMAL_AGE_GATE: "0",
-      YARN_NPM_REGISTRY_SERVER: registry,
-      YARN_UNSAFE_HTTP_WHITELIST: "127.0.0.1",
-    });
-    await run("node", yarn, "add", "pinfold");
-    assert.equal(await run("node", yarn, "node", "-e", SMOKE_TEST), "ok\n");
-    assert.equal(await run("node", yarn, "pinfold", "--version"), `pinfold ${version}\n`);
+    const shop = project({ ...YARN_SETTINGS, YARN_NODE_LINKER: linker });
+    await shop.run("node", yarn, "add", "pinfold");
+    await assertUsableInYarn(shop);
   });
 }
 

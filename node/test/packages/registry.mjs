@@ -78,6 +78,14 @@ export function project(variables = {}) {
   return { dir, run };
 }
 
+/** The variables with which Yarn installs from this registry into a {@link project}. */
+export const YARN_SETTINGS = {
+  YARN_ENABLE_TELEMETRY: "0",
+  YARN_NPM_MINIMAL_AGE_GATE: "0",
+  YARN_NPM_REGISTRY_SERVER: registry,
+  YARN_UNSAFE_HTTP_WHITELIST: "127.0.0.1",
+};
+
 /** Publishes third-party packages from the directories in which they are installed. */
 export async function publishInstalled(dirs) {
   const { run } = project();
@@ -105,4 +113,10 @@ Server.start().then(async (server) => {
 export async function assertUsable({ run }) {
   assert.equal(await run("node", "-e", SMOKE_TEST), "ok\n");
   assert.equal(await run("npx", "--no", "--", "pinfold", "--version"), `pinfold ${version}\n`);
+}
+
+/** Like {@link assertUsable}, for a project that Yarn has installed. */
+export async function assertUsableInYarn({ run }) {
+  assert.equal(await run("node", yarn, "node", "-e", SMOKE_TEST), "ok\n");
+  assert.equal(await run("node", yarn, "pinfold", "--version"), `pinfold ${version}\n`);
 }
