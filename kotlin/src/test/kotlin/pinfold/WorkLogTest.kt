@@ -1,6 +1,7 @@
 package pinfold
 
 import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.Job
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.channels.Channel
@@ -13,7 +14,9 @@ import kotlinx.coroutines.withTimeoutOrNull
 import org.junit.jupiter.api.AfterEach
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
+import org.junit.jupiter.api.Timeout
 import org.junit.jupiter.api.extension.ExtendWith
+import pinfold.internal.Notifier
 import pinfold.junit.PinfoldExtension
 import java.util.logging.Handler
 import java.util.logging.LogRecord
@@ -62,6 +65,15 @@ class WorkLogTest {
                 }
             }
             assertTrue(isLogged("record 17", "item=\"broken\""))
+        }
+
+    // A stalled notification ignores the interrupt with which a timeout normally ends a test.
+    @Test
+    @Timeout(120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+    fun `a failed cancellation is logged and does not stall its caller`(): Unit =
+        runBlocking {
+            Notifier.end(Job()) { throw NoSuchMethodError() }
+            assertTrue(isLogged("failed to cancel"))
         }
 
     @Test
