@@ -3,6 +3,7 @@
 //! Maven deploys the jar to a repository under `target/kotlin`, from which Maven and Gradle
 //! projects can use it like a published artifact. Maven's own downloads go to the cache.
 
+use crate::build::installation::Installation;
 use crate::build::languages::Program;
 use crate::build::{cache, maven, workspace, zookeeper};
 use crate::files;
@@ -20,6 +21,20 @@ pub(crate) const TOOLS: &[&str] = &["javac", "mvn"];
 /// The version of `uniffi-bindgen`. It must match the version of `uniffi` in Cargo.lock.
 const UNIFFI_VERSION: &str = "0.32.2";
 
+/// The releases of the JVM and of the Kotlin libraries on which the tests run.
+pub(crate) struct Runtime {
+    /// The JDK for `--long`. Other runs use the one on the `PATH`.
+    pub(crate) jdk: &'static str,
+    pub(crate) stdlib: &'static str,
+    pub(crate) coroutines: &'static str,
+}
+
+/// The oldest supported releases. They are not taken from pom.xml, so that the tests fail if it
+/// compiles the package against newer libraries.
+pub(crate) const OLDEST: Runtime =
+    Runtime { jdk: "11.0.30", stdlib: "1.9.25", coroutines: "1.8.1" };
+const NEWEST: Runtime = Runtime { jdk: "25.0.2", stdlib: "2.4.21", coroutines: "1.11.0" };
+
 /// The file in the build directory that holds the hash of the compiled sources.
 const STAMP: &str = "compiled";
 /// The file in the build directory that lists the jars of the dependencies.
@@ -34,6 +49,9 @@ pub(crate) struct Args {
     /// Run only the tests that match this pattern (CLASS or CLASS#METHOD), and build no jar
     #[arg(long, value_name = "FILTER", requires = "test")]
     only: Option<String>,
+    /// Repeat the tests on the oldest JDK and libraries, and on the newest; needs micromamba
+    #[arg(long, requires = "test", conflicts_with = "only")]
+    long: bool,
     /// Build the native library with optimisations
     #[arg(long)]
     release: bool,
@@ -47,7 +65,9 @@ pub(crate) fn run(args: Args) -> Result<()> {
         return Ok(());
     }
     let tests_jar = args.test && args.only.is_none();
-    let mut steps = Steps::new(2 + usize::from(args.interface) + usize::from(tests_jar));
+    let runtimes: &[Runtime] = if args.long { &[OLDEST, NEWEST] } else { &[] };
+    let optional_steps = usize::from(args.interface) + runtimes.len() + usize::from(tests_jar);
+    let mut steps = Steps::new(2 + optional_steps);
     steps.next("building the native library");
     let library = build_library(args.release)?.join(library_name());
     if args.interface {
@@ -55,8 +75,12 @@ pub(crate) fn run(args: Args) -> Result<()> {
         generate_interface(&library)?;
     }
     steps.next("running Maven");
-    stage_library(&library)?;
+    stage_library(&library, &build_dir()?)?;
     run_maven(&args)?;
+    for runtime in runtimes {
+        steps.next(format!("testing on JDK {} and Kotlin {}", runtime.jdk, runtime.stdlib));
+        test_on(runtime)?;
+    }
     if tests_jar {
         steps.next("running an example with the deployed jar");
         return test_deployed_jar();
@@ -83,6 +107,14 @@ pub fn program(source: &Path) -> Result<Program> {
         main_class(source),
     ];
     Ok(Program { language: "kotlin", command })
+}
+
+/// Builds the jar in `dir`, and installs it in the local Maven repository `repository`.
+pub(crate) fn install(dir: &Path, repository: &Path) -> Result<()> {
+    stage_library(&build_library(false)?.join(library_name()), dir)?;
+    let mut command = maven::batch(&workspace::root().join("kotlin"), repository);
+    command.arg(format!("-Dbuild.folder={}", dir.display()));
+    step::output(command.args(["-Dmaven.test.skip", "install"])).map(drop)
 }
 
 /// Runs a Maven command that compiles the package and the examples, and returns its output.
@@ -147,11 +179,9 @@ fn generate_interface(library: &Path) -> Result<()> {
 
 /// Returns a Maven command that runs in `kotlin/` and keeps its downloads in the cache.
 fn maven() -> Result<Command> {
-    let mut command = maven::command(&workspace::root().join("kotlin"));
+    let mut command = maven::batch(&workspace::root().join("kotlin"), &cache::dir()?.join("maven"));
     // Surefire passes this property to the JVM that runs the tests.
     command.arg(format!("-DargLine={}", pinfold_process::SHORT_LIVED_JVM.join(" ")));
-    command.args(["--batch-mode", "--no-transfer-progress"]);
-    command.arg(format!("-Dmaven.repo.local={}", cache::dir()?.join("maven").display()));
     command.arg(format!("-Dbuild.folder={}", build_dir()?.display()));
     Ok(command)
 }
@@ -166,6 +196,9 @@ fn run_maven(args: &Args) -> Result<()> {
     if let Some(zookeeper) = &zookeeper {
         command.arg(format!("-Dpinfold.zookeeper={}", zookeeper.server.address()));
     }
+    if args.test {
+        use_libraries(&mut command, &OLDEST)?;
+    }
     match &args.only {
         Some(pattern) => command.arg(format!("-Dtest=*{pattern}*")).arg("test"),
         None => command.args((!args.test).then_some("-DskipTests")).arg("deploy"),
@@ -173,11 +206,44 @@ fn run_maven(args: &Args) -> Result<()> {
     command.arg(format!("-DaltDeploymentRepository=built::file://{}", repository()?.display()));
     let output = compile(&mut command)?;
     if args.test {
-        let passed = parse_test_count(&output);
-        println!("kotlin: {passed} tests passed");
-        step::count(passed, 0);
+        report_tests(&output);
     }
     Ok(())
+}
+
+/// Runs the compiled tests again on `runtime`, without Apache ZooKeeper.
+fn test_on(runtime: &Runtime) -> Result<()> {
+    let package = format!("openjdk={}", runtime.jdk);
+    let jdk = Installation::conda_forge(&format!("jdk-{}", runtime.jdk), &package)?;
+    let mut command = maven()?;
+    command.arg(format!("-Djvm={}", jdk.programs.join("java").display()));
+    use_libraries(&mut command, runtime)?;
+    report_tests(&step::output(command.arg("surefire:test"))?);
+    Ok(())
+}
+
+/// Makes a Maven command run the tests on the libraries of `runtime`. The compiler still uses those
+/// of pom.xml, as it does for a program whose framework replaces the libraries.
+fn use_libraries(command: &mut Command, runtime: &Runtime) -> Result<()> {
+    let libraries = [
+        ("org.jetbrains.kotlin", "kotlin-stdlib", runtime.stdlib),
+        ("org.jetbrains.kotlinx", "kotlinx-coroutines-core-jvm", runtime.coroutines),
+    ];
+    let replaced = libraries.map(|(group, artifact, _)| format!("{group}:{artifact}"));
+    command.arg(format!("-Dmaven.test.dependency.excludes={}", replaced.join(",")));
+
+    let dir = maven::jars(&format!("kotlin-{}", runtime.stdlib), &libraries)?;
+    let jars: Vec<_> =
+        files::list(&dir, ".jar")?.iter().map(|jar| jar.display().to_string()).collect();
+    command.arg(format!("-Dmaven.test.additionalClasspath={}", jars.join(",")));
+    Ok(())
+}
+
+/// Prints and counts the number of tests in Maven's `output`.
+fn report_tests(output: &str) {
+    let passed = parse_test_count(output);
+    println!("kotlin: {passed} tests passed");
+    step::count(passed, 0);
 }
 
 /// Parses the total from Surefire's last summary line, such as `Tests run: 12, Failures: 0`.
@@ -186,12 +252,12 @@ fn parse_test_count(output: &str) -> usize {
     last.and_then(|(_, rest)| rest.split(',').next()?.parse().ok()).unwrap_or(0)
 }
 
-/// Copies the native library to where JNA expects it inside the jar. On Linux, the copy has no
-/// debug information.
-fn stage_library(library: &Path) -> Result<()> {
+/// Copies the native library into the build directory `dir`, to where JNA expects it inside the jar.
+/// On Linux, the copy has no debug information.
+fn stage_library(library: &Path, dir: &Path) -> Result<()> {
     let os = if cfg!(target_os = "macos") { "darwin" } else { OS };
     let platform = format!("{os}-{}", ARCH.replace('_', "-"));
-    let staged = build_dir()?.join("native").join(platform).join(library_name());
+    let staged = dir.join("native").join(platform).join(library_name());
     if files::is_newer(&staged, library) {
         return Ok(());
     }

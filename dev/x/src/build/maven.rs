@@ -38,12 +38,21 @@ pub fn jars(name: &str, jars: &[Jar]) -> Result<PathBuf> {
 }
 
 /// Returns a Maven command that runs in `dir`.
-pub(crate) fn command(dir: &Path) -> Command {
+fn command(dir: &Path) -> Command {
     let mut command = Command::new("mvn");
     if std::env::var_os("MAVEN_OPTS").is_none() {
         command.env("MAVEN_OPTS", pinfold_process::SHORT_LIVED_JVM.join(" "));
     }
     command.current_dir(dir);
+    command
+}
+
+/// Returns a non-interactive Maven command that runs in `dir`, and keeps its downloads in the local
+/// repository `repository`.
+pub(crate) fn batch(dir: &Path, repository: &Path) -> Command {
+    let mut command = command(dir);
+    command.args(["--batch-mode", "--no-transfer-progress"]);
+    command.arg(format!("-Dmaven.repo.local={}", repository.display()));
     command
 }
 
