@@ -7,7 +7,7 @@ use crate::build::{cache, capi, kotlin, node, python, workspace};
 use crate::processes::Process;
 use crate::step::{self, Steps};
 use anyhow::{Context, Result, ensure};
-use pinfold_process::ServerProcess;
+use pinfold_process::{ServerProcess, free_port};
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
@@ -73,7 +73,6 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario { background: None, programs: &["registry.py", "registry.mjs"], reactions: &[] },
     Scenario { background: None, programs: &["test_reference.py"], reactions: &[] },
-    Scenario { background: None, programs: &["test_master_worker.py"], reactions: &[] },
     Scenario { background: None, programs: &["test_leader.py", "leader.test.mjs"], reactions: &[] },
     Scenario {
         background: Some("work.py"),
@@ -96,6 +95,8 @@ const PARTITIONS: &str = "partitions/test_partitions.py";
 /// The test of the guides' leaders, lock holders and consumers, which starts its own servers.
 const HOLDERS: &str = "test_holders.py";
 const RUST_SERVICE: &str = "test_service.py";
+/// The test of the output that the guides show, which starts its own servers.
+const TRANSCRIPTS: &str = "test_transcripts.py";
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     let is_selected =
@@ -118,6 +119,9 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     }
     if args.selects(RUST_SERVICE) {
         step::record_result(RUST_SERVICE, check_rust_service(), failures);
+    }
+    if args.selects(TRANSCRIPTS) {
+        step::record_result(TRANSCRIPTS, check_transcripts(), failures);
     }
     if args.selects("tsconfig.json") {
         step::record_result("tsconfig.json", check_types(), failures);
@@ -183,6 +187,12 @@ fn check_rust_service() -> Result<()> {
     let mut test = pytest(RUST_SERVICE)?;
     test.env("RUST_SERVICE", workspace::binary("service")?);
     step::output(&mut test).map(drop)
+}
+
+fn check_transcripts() -> Result<()> {
+    // The tutorial's three servers have three ports each, and two other guides start one server.
+    let ports: Vec<String> = (0..11).map(|_| free_port().to_string()).collect();
+    step::output(pytest(TRANSCRIPTS)?.env("FREE_PORTS", ports.join(" "))).map(drop)
 }
 
 /// Checks the coordination examples for Node with strict TypeScript.
