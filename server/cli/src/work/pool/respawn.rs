@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+/// The delay before a child that has failed to load is replaced. It grows with further failures.
 pub(super) const FIRST_DELAY: Duration = Duration::from_millis(250);
 const MAX_DELAY: Duration = Duration::from_secs(10);
 /// The time after the last delay at which earlier failures are forgotten.
