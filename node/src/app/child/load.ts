@@ -136,7 +136,13 @@ export function describeLoadError(
   if (error instanceof TargetError) return { message: error.message, trace: "" };
   const [file] = split(target);
   const { code, message } = Object(error) as NodeJS.ErrnoException;
-  if (code === "ERR_UNKNOWN_FILE_EXTENSION" && /"\.[cm]?tsx?"/.test(message)) {
+  if (code === "ERR_UNKNOWN_FILE_EXTENSION" && /"\.[jt]sx"/.test(message)) {
+    const problem = hasOption(REQUIRE_OPTION)
+      ? "a loader from --require cannot load JSX as an ES module;"
+      : "Node cannot run JSX;";
+    return { message: `${problem} ${TYPESCRIPT_REMEDY}`, trace: "" };
+  }
+  if (code === "ERR_UNKNOWN_FILE_EXTENSION" && /"\.[cm]?ts"/.test(message)) {
     const problem = hasOption(REQUIRE_OPTION)
       ? "a loader from --require cannot load TypeScript as an ES module;"
       : `Node ${process.version} cannot run TypeScript; use Node 22.18 or later,`;
@@ -170,6 +176,11 @@ function split(target: string): [file: string, name: string | undefined] {
 /** Returns the line of a syntax error, which the stack omits if `file` is an ES module. */
 function locateSyntaxError(file: string): string {
   if (!/\.[cm]?js$/.test(file)) return "";
-  const { status, stderr } = spawnSync(process.execPath, ["--check", file], { encoding: "utf8" });
+  // A preloaded module would run even under `--check`, and could print or keep the process alive.
+  const env = { ...process.env, NODE_OPTIONS: "" };
+  const { status, stderr } = spawnSync(process.execPath, ["--check", file], {
+    encoding: "utf8",
+    env,
+  });
   return status ? (stderr.split("\n    at ")[0] ?? "") : "";
 }
