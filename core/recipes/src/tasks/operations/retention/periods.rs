@@ -1,4 +1,5 @@
-//! Warns a submitter that expects finished tasks to be kept for longer than the masters keep them.
+//! Warns a submitter that expects finished tasks to be kept for longer than the masters keep them,
+//! and a master that keeps them for a shorter time than its predecessor did.
 //!
 //! The leading master writes its periods to the `master` znode, where they outlast it.
 
@@ -22,25 +23,66 @@ pub(crate) struct Periods {
     keep_dead_ms: Option<u64>,
 }
 
+/// A period that is shorter than the one that it is compared with.
+struct ShorterPeriod {
+    /// The records that the period applies to, as messages name them.
+    records: &'static str,
+    /// The App's option for the period, in Python and Node.
+    option: &'static str,
+    ms: u64,
+    /// The longer period. `None` stands for no limit.
+    longer_ms: Option<u64>,
+}
+
 impl Periods {
     pub(crate) fn new(results: Option<Duration>, dead: Option<Duration>) -> Periods {
         Periods { keep_results_ms: results.map(millis), keep_dead_ms: dead.map(millis) }
     }
 
-    async fn read(client: &Client, layout: &Layout) -> Result<Periods, Error> {
+    /// Returns the stored periods, or `None` if no master has ever set a limit.
+    async fn read(client: &Client, layout: &Layout) -> Result<Option<Periods>, Error> {
         let found = none_if_missing(client.get(&layout.master()).await)?;
-        Ok(found.and_then(|(data, _)| decode(&data).ok()).unwrap_or_default().0)
+        Ok(found.and_then(|(data, _)| decode(&data).ok()).map(|(periods, _)| periods))
     }
 
-    /// Stores these as the masters' periods, and retries after a disconnect.
+    /// Returns each of these periods that is shorter than its counterpart in `other`.
+    fn shorter_than(self, other: Periods) -> impl Iterator<Item = ShorterPeriod> {
+        let pairs = [
+            (
+                "results",
+                "keep_results (keepResultsMs)",
+                self.keep_results_ms,
+                other.keep_results_ms,
+            ),
+            ("failed jobs", "keep_failed (keepFailedMs)", self.keep_dead_ms, other.keep_dead_ms),
+        ];
+        pairs.into_iter().filter_map(|(records, option, ms, longer_ms)| {
+            let ms = ms.filter(|ms| longer_ms.is_none_or(|longer| longer > *ms))?;
+            Some(ShorterPeriod { records, option, ms, longer_ms })
+        })
+    }
+
+    /// Stores these as the masters' periods, and retries after a disconnect. Logs a warning for
+    /// each stored period that becomes shorter.
     pub(crate) async fn publish(self, client: &Client, layout: &Layout) -> Result<(), Error> {
-        let publish = || async {
-            if Periods::read(client, layout).await? != self {
-                client.set(&layout.master(), encode(&self, b""), -1).await?;
-            }
-            Ok(())
-        };
-        retry_on_disconnect(client, publish).await
+        let stored = retry_on_disconnect(client, || Periods::read(client, layout)).await?;
+        if stored.unwrap_or_default() == self {
+            return Ok(());
+        }
+
+        // The first master of a queue shortens nothing.
+        let shortened = stored.into_iter().flat_map(|stored| self.shorter_than(stored));
+        for ShorterPeriod { records, option, ms, longer_ms } in shortened {
+            let before = longer_ms.map_or_else(|| "forever".to_owned(), |ms| format!("{ms} ms"));
+            tracing::warn!(
+                root = layout.root(),
+                "this master shortens the retention of {records} from {before} to {ms} ms; if \
+                 another App shares the root, give both the same {option}"
+            );
+        }
+
+        let path = layout.master();
+        retry_on_disconnect(client, || client.set(&path, encode(&self, b""), -1)).await.map(drop)
     }
 
     /// Waits until the masters have a shorter period than these, and logs a warning.
@@ -68,26 +110,16 @@ impl Periods {
     async fn compare(self, client: &Client, layout: &Layout) -> Result<bool, Error> {
         // The watch precedes the read, so that no later change is missed.
         let watch = client.exists_watch(&layout.master());
-        let applied = Periods::read(client, layout).await?;
+        let applied = Periods::read(client, layout).await?.unwrap_or_default();
 
         let mut has_warned = false;
-        for (records, option, wanted, applied) in [
-            (
-                "results",
-                "keep_results (keepResultsMs)",
-                self.keep_results_ms,
-                applied.keep_results_ms,
-            ),
-            ("failed jobs", "keep_failed (keepFailedMs)", self.keep_dead_ms, applied.keep_dead_ms),
-        ] {
-            if let Some(ms) = applied.filter(|ms| wanted.is_none_or(|wanted| wanted > *ms)) {
-                has_warned = true;
-                tracing::warn!(
-                    root = layout.root(),
-                    "the workers delete {records} and their keys after {ms} ms, so this App's \
-                     longer retention has no effect; set {option} on the workers' App too"
-                );
-            }
+        for ShorterPeriod { records, option, ms, .. } in applied.shorter_than(self) {
+            has_warned = true;
+            tracing::warn!(
+                root = layout.root(),
+                "the workers delete {records} and their keys after {ms} ms, so this App's longer \
+                 retention has no effect; set {option} on the workers' App too"
+            );
         }
 
         if !has_warned {
