@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use pinfold_client::{
-    Acl, AddWatchMode, Client, CreateMode, ErrorCode, EventKind, Options, Pending, SessionState,
-    Stat,
+    Acl, AddWatchMode, Client, CreateMode, ErrorCode, EventKind, Options, Outcome, Pending,
+    SessionState, Stat,
 };
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
@@ -150,5 +150,21 @@ async fn session_keeps_its_timeout_when_the_limits_of_the_server_change() {
         server = start(&address, max_ms);
         client.repeat_freely(|| client.sync("/")).await.unwrap();
         assert_eq!(client.session_timeout(), Duration::from_secs(30), "{max_ms}");
+    }
+}
+
+#[tokio::test]
+async fn write_after_a_pause_is_not_sent_on_the_connection_that_has_timed_out() {
+    let server = Server::builder().tick_time_ms(200).start().unwrap();
+    let session_timeout = Duration::from_secs(3);
+    let config = Options { session_timeout, renew_session: true, ..options(server.address()) };
+    let client = Client::connect(config).await.unwrap();
+    client.exists("/").await.unwrap();
+
+    // This pauses the session's task too. It then sees the call before its expired timer.
+    std::thread::sleep(session_timeout * 7 / 10);
+    let created = client.create("/after", "", CreateMode::Persistent, &Acl::open_unsafe()).await;
+    if let Err(error) = created {
+        assert_ne!(error.outcome(), Outcome::MaybeApplied, "{error}");
     }
 }
