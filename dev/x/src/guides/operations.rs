@@ -1,10 +1,10 @@
 //! Tests the units, the Compose file, the manifests and the alert rules of server/packaging with
-//! the real programs.
+//! the real programs, and host names with the real resolver.
 
 mod machines;
 
 use super::Args;
-use crate::build::{cache, debian, python, workspace};
+use crate::build::{cache, debian, languages, python, workspace};
 use crate::step;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
@@ -15,11 +15,15 @@ const KUBERNETES: &[&str] = &["kubernetes-server=1.34.3", "etcd=3.4.16", "openss
 const TESTS: &str = "server/packaging/tests";
 const API_SERVER_TESTS: &str = "server/packaging/tests/test_api_server.py";
 const MACHINE_TESTS: &str = "server/packaging/tests/machines";
-const REQUIREMENTS: &[&str] = &[python::PYTEST, "pyyaml==6.0.5"];
+const NAME_TESTS: &str = "dev/cases/names";
+const REQUIREMENTS: &[&str] = &[python::PYTEST, "dnspython==2.7.0", "pyyaml==6.0.5"];
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     if args.selects("operations") && can_run("the tests of Compose and the alerts") {
         step::record_result("operations", test_operations(), failures);
+    }
+    if args.selects("names") && can_run("the tests of host names") {
+        step::record_result("names", test_names(), failures);
     }
     // A quick run omits this test, because the API server is a download of about 200 MB.
     if args.selects("kubernetes") && !args.quick && can_run("the test with Kubernetes") {
@@ -45,6 +49,15 @@ fn test_operations() -> Result<()> {
     let programs = vec![workspace::debug_dir()?, conda_programs("conda-compose", COMPOSE)?];
     let arguments = [TESTS, "--ignore", API_SERVER_TESTS, "--ignore", MACHINE_TESTS];
     step::run(&mut pytest(&arguments, [programs, prometheus()?].concat())?)
+}
+
+fn test_names() -> Result<()> {
+    let mut pytest = pytest(&[NAME_TESTS], vec![workspace::debug_dir()?])?;
+    for language in ["python", "node", "c"] {
+        let command = serde_json::to_string(&languages::driver(language)?.command)?;
+        pytest.env(format!("PINFOLD_DRIVER_{}", language.to_uppercase()), command);
+    }
+    step::run(&mut pytest)
 }
 
 fn test_kubernetes() -> Result<()> {
