@@ -16,11 +16,10 @@ use crate::kinds::{
 };
 use crate::latch::{Latch, Opener};
 use crate::registry::{self, HandleType};
-use crate::signals::BlockedSignals;
 use nix::sys::signal::SigSet;
 use pinfold_glue::Options;
 use pinfold_glue::app::{self as glue, Handlers, Output, TaskOptions};
-use pinfold_system::internal::lock;
+use pinfold_system::internal::{BlockedSignals, lock};
 use serde_json::Value;
 use std::cell::Cell;
 use std::collections::BTreeMap;

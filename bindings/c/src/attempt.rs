@@ -7,10 +7,9 @@ use crate::failure::{Failure, OK, TASK_FAILED, guard, guard_or, take_last_error}
 use crate::json::{Access, Json, kind};
 use crate::kinds::{pinfold_attempt_t, pinfold_json_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
-use crate::signals::BlockedSignals;
 use nix::sys::signal::SigSet;
 use pinfold_glue::app::{self as glue, AttemptError, Output};
-use pinfold_system::internal::lock;
+use pinfold_system::internal::{BlockedSignals, lock};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::ffi::c_void;

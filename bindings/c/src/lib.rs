@@ -46,7 +46,6 @@ pub mod reply;
 pub mod result;
 mod run_stop;
 pub mod server;
-mod signals;
 pub mod state_watch;
 mod term;
 mod thread_state;
