@@ -10,6 +10,7 @@ use pinfold_client::internal::ensure_chroot;
 use pinfold_client::{Acl, Client, CreateMode, Created, Error, ErrorCode, MultiOp, Stat};
 
 use crate::base::bulk::window;
+use crate::base::session::invalid_argument;
 
 /// Converts a `NO_NODE` error to `Ok(None)`.
 pub(crate) fn none_if_missing<T>(outcome: Result<T, Error>) -> Result<Option<T>, Error> {
@@ -36,6 +37,16 @@ pub(crate) fn none_if_unreadable<T>(outcome: Result<T, Error>) -> Result<Option<
 /// Returns the path of the parent znode.
 pub(crate) fn parent(path: &str) -> &str {
     path.rfind('/').map_or("/", |index| &path[..index.max(1)])
+}
+
+/// Returns `INVALID_ARGUMENT` if a recipe that needs a znode of its own is at `/`. The root has
+/// children that the recipe does not own, and cannot be deleted or recreated.
+pub(crate) fn reject_root(path: &str) -> Result<(), Error> {
+    if path == "/" {
+        let message = "invalid path \"/\": this recipe needs a znode of its own, such as \"/name\"";
+        return Err(invalid_argument(message));
+    }
+    Ok(())
 }
 
 /// Creates a znode, along with any missing ancestors.

@@ -30,6 +30,7 @@ use std::ops::Deref;
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::path::join;
 use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::session::claim_lost;
@@ -63,8 +64,7 @@ pub struct LockingQueue(Items);
 impl LockingQueue {
     /// Creates a handle to the queue at `path`. The znodes are created by the first write.
     pub fn new(client: Client, path: &str) -> LockingQueue {
-        let [items, handles, claims] =
-            ["entries", "handles", "taken"].map(|name| format!("{path}/{name}"));
+        let [items, handles, claims] = ["entries", "handles", "taken"].map(|name| join(path, name));
         LockingQueue(Items::new(client, items, handles, Some(claims)))
     }
 

@@ -12,6 +12,7 @@ mod order;
 mod outage;
 mod parked;
 mod released;
+mod root_path;
 mod runtimes;
 mod warnings;
 mod watchdog;
