@@ -136,10 +136,15 @@ impl Config {
             && DataDir::is_blank(&**fs, &self.data_dir)
             && let Some(directory) = self.directories().find(|directory| !has_marker(directory))
         {
+            let join = if self.ensemble.has_peers() {
+                format!("{JOIN} to copy the data of its peers, or ")
+            } else {
+                String::new()
+            };
             let reason = format!(
                 "this server has no data, and {} has no file named {}; mount the server's volume; \
-                 if the server is meant to start empty, create {JOIN} to copy the data of its \
-                 peers, or {INITIALIZE} to start a new, empty service",
+                 if the server is meant to start empty, create {join}{INITIALIZE} to start a new, \
+                 empty service",
                 directory.display(),
                 markers.join(" or ")
             );

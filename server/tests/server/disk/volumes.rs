@@ -187,6 +187,7 @@ fn empty_directories_need_the_initialize_file_if_that_is_required() {
         assert_eq!(fs::read_dir(dir).unwrap().count(), 0);
         fs::write(dir.join("join"), "").unwrap();
         assert!(start().is_err(), "a standalone server has no ensemble to join");
+        assert!(error.contains("create initialize to start"), "{error}");
         fs::write(dir.join("initialize"), "").unwrap();
     }
     write(start().unwrap(), "/kept");
