@@ -65,7 +65,7 @@ test("a failed span names the class of an error that sets no name", async (t) =>
 test("baggage is carried unless it is too large", async (t) => {
   const app = tracedApp(t);
   const read = app.task("read", () => [
-    propagation.getActiveBaggage()?.getEntry("tenant").value ?? null,
+    propagation.getBaggage(context.active())?.getEntry("tenant").value ?? null,
     "traceparent" in currentTask().metadata,
   ]);
   const run = async (value) => {

@@ -1,6 +1,7 @@
 """The databases, a Pinfold server and the example projects, for one test session."""
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
+import django
 import pytest
 from databases import MySql, Postgres
 
@@ -16,7 +18,18 @@ import pinfold
 
 HERE = Path(__file__).parent
 EXAMPLES = HERE.parents[2] / "examples/frameworks"
-PATHS = [str(HERE), *(str(EXAMPLES / name) for name in ("django", "fastapi", "sqlalchemy"))]
+HAS_TASK_FRAMEWORK = django.VERSION >= (6, 0)
+
+collect_ignore = [] if HAS_TASK_FRAMEWORK else ["test_django.py", "test_outbox_django.py"]
+
+
+def django_project(directory):
+    """Returns the Django example. Before Django 6.0, copies the part that uses an App."""
+    if HAS_TASK_FRAMEWORK:
+        return EXAMPLES / "django"
+    project = shutil.copytree(EXAMPLES / "django", directory / "django-project")
+    (project / "shop/tasks.py").unlink()
+    return project
 
 
 def pytest_configure(config):
@@ -25,11 +38,13 @@ def pytest_configure(config):
     config.add_cleanup(config.postgres.stop)
     config.mysql = MySql()
     config.add_cleanup(config.mysql.stop)
-    files = tempfile.TemporaryDirectory(prefix="pinfold-sqlite-")
+    files = tempfile.TemporaryDirectory(prefix="pinfold-frameworks-")
     config.add_cleanup(files.cleanup)
     server = pinfold.Server().start()
     config.add_cleanup(server.stop)
-    sys.path[:0] = PATHS
+    projects = [django_project(Path(files.name)), EXAMPLES / "fastapi", EXAMPLES / "sqlalchemy"]
+    paths = [str(path) for path in (HERE, *projects)]
+    sys.path[:0] = paths
     os.environ.update(
         DATABASE_URL="postgresql+psycopg://",
         DJANGO_SETTINGS_MODULE="project_settings",
@@ -39,10 +54,9 @@ def pytest_configure(config):
         PGUSER="postgres",
         PINFOLD_HOSTS=server.address,
         PINFOLD_PYTHON=sys.executable,
-        PYTHONPATH=os.pathsep.join([*PATHS, os.environ.get("PYTHONPATH", "")]),
+        PYTHONPATH=os.pathsep.join([*paths, os.environ.get("PYTHONPATH", "")]),
         SQLITE_FILE=str(Path(files.name) / "shop.db"),
     )
-    import django
     from django.core.management import call_command
 
     django.setup()

@@ -2,6 +2,7 @@
 
 import os
 
+import django
 import pymysql
 from settings import DATABASES, INSTALLED_APPS, TASKS
 
@@ -23,11 +24,9 @@ DATABASES["mysql"] = {
     "NAME": "shop",
     "USER": "root",
 }
-DATABASES["sqlite"] = {
-    "ENGINE": "django.db.backends.sqlite3",
-    "NAME": os.environ["SQLITE_FILE"],
-    "OPTIONS": {"transaction_mode": "IMMEDIATE"},
-}
+DATABASES["sqlite"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["SQLITE_FILE"]}
+if django.VERSION >= (5, 1):
+    DATABASES["sqlite"]["OPTIONS"] = {"transaction_mode": "IMMEDIATE"}
 INSTALLED_APPS += ["pinfold.django"]
 if PINFOLD_OUTBOX := "OUTBOX_ROOT" in os.environ:
     TASKS["default"]["OPTIONS"]["root"] = os.environ["OUTBOX_ROOT"]
