@@ -15,12 +15,16 @@ mod interpreters;
 mod kotlin;
 mod manifest;
 mod mixed;
+mod neighbours;
 mod node;
 mod node_outbox;
+mod oldest;
 mod program;
 mod python;
+mod python_environment;
 mod rust;
 mod sources;
+mod spring_boot;
 pub(crate) mod toolchain;
 mod trial;
 mod wheel;
@@ -153,7 +157,7 @@ enum Package {
     Kotlin,
     /// A .deb with the program and a systemd service
     Debian,
-    /// No package of its own: the tests with Django, FastAPI and Fastify
+    /// No package of its own: the tests with frameworks, and with the oldest supported versions
     Frameworks,
 }
 
@@ -177,7 +181,7 @@ impl Package {
             Package::Rust => [rust::STEPS, &[]],
             Package::Kotlin => [kotlin::STEPS, &[]],
             Package::Debian => [debian::STEPS, &[]],
-            Package::Frameworks => [frameworks::STEPS, &[]],
+            Package::Frameworks => [oldest::STEPS, frameworks::STEPS],
         };
         lists.into_iter().flatten()
     }
@@ -213,6 +217,8 @@ enum Kind {
     Run,
     /// Tests a package for this machine's platform with this machine's tools.
     Install,
+    /// Like `Install`, but only with `--long`.
+    Long,
     /// Tests a package for another platform under emulation.
     Emulate,
     /// Tests the static program for this machine's CPU.
@@ -346,6 +352,7 @@ impl Job {
             Kind::Build | Kind::Link | Kind::Run => true,
             Kind::BuildOnce => self.is_first,
             Kind::Install => self.target == Target::HOST,
+            Kind::Long => self.is_long && self.target == Target::HOST,
             Kind::Emulate => self.target != Target::HOST,
             Kind::Static => {
                 self.target == Target { os: OperatingSystem::LinuxMusl, ..Target::HOST }

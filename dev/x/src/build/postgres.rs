@@ -22,6 +22,11 @@ impl Postgres {
         Installation::newest("postgresql", PACKAGE, Postgres::debian).map(Postgres)
     }
 
+    /// Fetches `package` from conda-forge into the cache entry for `name`.
+    pub(crate) fn conda_forge(name: &str, package: &str) -> Result<Postgres> {
+        Installation::conda_forge(name, package).map(Postgres)
+    }
+
     /// Returns the directory with the programs.
     pub(crate) fn programs(&self) -> &Path {
         &self.0.programs

@@ -21,6 +21,9 @@ pub const PYTEST: &str = "pytest==9.2.0";
 /// The pip requirement for the plugin that limits the duration of each test.
 pub const PYTEST_TIMEOUT: &str = "pytest-timeout==2.4.0";
 
+/// The pip requirement for Hypothesis. Later versions need Python 3.11.
+pub(crate) const HYPOTHESIS: &str = "hypothesis==6.168.5";
+
 /// The pip requirement for Pydantic.
 pub const PYDANTIC: &str = "pydantic==2.14.4";
 /// The pip requirement for the OpenTelemetry SDK and its API.
@@ -33,8 +36,7 @@ const TEST_REQUIREMENTS: &[&str] = &[
     "freezegun==1.5.5",
     "gevent==26.9.0",
     "gunicorn==27.0.1",
-    // Later versions need Python 3.11.
-    "hypothesis==6.168.5",
+    HYPOTHESIS,
     OPENTELEMETRY,
     PYDANTIC,
     PYTEST,
@@ -103,6 +105,11 @@ pub fn test_interpreter() -> Result<PathBuf> {
     let environment = python.ancestors().nth(2).expect("the interpreter is in bin/");
     files::symlink(environment, &workspace::target_dir()?.join("venv"))?;
     Ok(python)
+}
+
+/// Like [`interpreter`], but in an environment of its own, `name`, which has `requirements`.
+pub fn interpreter_with(name: &str, requirements: &[&str]) -> Result<PathBuf> {
+    install(&workspace::library("pinfold-python")?, name, requirements)
 }
 
 /// Like [`interpreter`], but with optimisations. The next development build replaces the module.

@@ -1,15 +1,12 @@
 //! Tests the integrations and the guides for web frameworks, with the real frameworks.
 
-use super::toolchain::PythonAbi;
-use super::{Job, Kind, Step, node_outbox, wheel};
-use crate::build::installation::Installation;
-use crate::build::postgres::Postgres;
-use crate::build::{cache, node, python, third_party, workspace};
+use super::python_environment::PythonEnvironment;
+use super::{Job, Kind, Step, neighbours, node_outbox, spring_boot};
+use crate::build::{node, python, third_party, workspace};
 use crate::check::FRAMEWORK_SOURCES;
 use crate::{files, step};
 use anyhow::Result;
 use fs_err as fs;
-use std::path::Path;
 use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
@@ -17,13 +14,16 @@ pub(super) const STEPS: &[Step] = &[
     Step { description: "testing Fastify", kind: Kind::Install, run: test_fastify },
     Step { description: "testing Express", kind: Kind::Install, run: test_express },
     Step { description: "testing the outbox in Node", kind: Kind::Install, run: node_outbox::test },
+    Step {
+        description: "testing beside Sentry, Playwright and an agent",
+        kind: Kind::Install,
+        run: neighbours::test,
+    },
+    Step { description: "testing Spring Boot", kind: Kind::Long, run: spring_boot::test },
 ];
 
 /// Django 6 needs a newer Python than the package does.
-const PROGRAMS: &[&str] = &["python=3.12", "pip"];
-
-const PG: &str = "pg@8.23.1";
-const MYSQL: &str = "mysql-server=9.6.0";
+const PYTHON: &str = "python=3.12";
 
 const REQUIREMENTS: &[&str] = &[
     "aiomysql==0.3.2",
@@ -50,48 +50,17 @@ fn test_python(job: &Job) -> Result<()> {
     if step::skip_without(&["micromamba"], "the tests with Django and FastAPI") {
         return Ok(());
     }
-    let key = [PROGRAMS, REQUIREMENTS].concat().join(" ");
-    let entry = cache::get_or_create("conda-frameworks", &key, |dir| {
-        let bin = cache::conda_forge(dir, PROGRAMS)?.join("bin");
-        step::run(pip_install(&bin.join("python")).args(REQUIREMENTS))
-    })?;
-    let bin = entry.join("root/bin");
-    let environment = job.dir("frameworks")?;
-    let mut venv = Command::new(bin.join("python"));
+    let environment = newest_python(job)?;
+    let mut mypy = environment.module("mypy");
     step::run(
-        venv.args(["-m", "venv", "--system-site-packages", "--without-pip"]).arg(&environment),
+        mypy.args(["--strict", "--cache-dir", "target/mypy-frameworks"]).args(FRAMEWORK_SOURCES),
     )?;
-    let interpreter = environment.join("bin/python");
-    wheel::build(job, PythonAbi::Stable)?;
-    step::run(
-        pip_install(&interpreter).arg("--no-index").arg(wheel::file(job, PythonAbi::Stable)),
-    )?;
-
-    // The tests of the outbox also run producers and relays in Node.
-    node::prepare()?;
-    let modules = third_party::node_modules("pg", &[PG])?;
-    let postgres = Postgres::newest()?;
-    let mysql = Installation::conda_forge("mysql", MYSQL)?;
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let databases = [postgres.programs().to_owned(), mysql.programs];
-    let path = std::env::join_paths(databases.into_iter().chain(std::env::split_paths(&path)))?;
-    let bytecode = job.dir("bytecode")?;
-    let module = |arguments: &[&str]| {
-        let mut command = Command::new(&interpreter);
-        command.current_dir(workspace::root()).arg("-m").args(arguments);
-        command.env("PATH", &path).env("NODE_PATH", &modules);
-        step::run(command.env("PYTHONPYCACHEPREFIX", &bytecode))
-    };
-    let mypy = ["mypy", "--strict", "--cache-dir", "target/mypy-frameworks"];
-    module(&[&mypy[..], &FRAMEWORK_SOURCES].concat())?;
-    let tests = "python/tests/frameworks";
-    module(&["pytest", "--quiet", "--confcutdir", tests, tests])
+    step::run(environment.framework_tests()?.arg("tests/frameworks"))
 }
 
-fn pip_install(interpreter: &Path) -> Command {
-    let mut pip = Command::new(interpreter);
-    pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
-    pip
+/// Returns the environment with the newest Python frameworks and database drivers.
+pub(super) fn newest_python(job: &Job) -> Result<PythonEnvironment> {
+    PythonEnvironment::new(job, "frameworks", PYTHON, REQUIREMENTS)
 }
 
 /// Compiles the Fastify example with `--strict`, and runs its test.

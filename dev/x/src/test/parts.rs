@@ -97,6 +97,7 @@ const RELEASED: Part =
 const KOTLIN_LANE: &[Part] = &[
     Part::new("kotlin", "Test the Kotlin package on Pinfold and on Apache ZooKeeper")
         .runs("build kotlin --test")
+        .options("", "--long")
         .arguments_after("--only"),
     Part::new("kotlin-examples", "Run every example in Kotlin")
         .runs("part examples --languages kotlin"),
@@ -228,7 +229,7 @@ const COMPUTE_LANE: &[Part] = &[
         .runs("part planted-bugs")
         .arguments_after("--")
         .long_only(),
-    Part::new("frameworks", "Test Django, FastAPI, Fastify and the outbox on real databases")
+    Part::new("frameworks", "Test frameworks, the outbox and the oldest supported versions")
         .runs("packages --debug frameworks")
         .options("", "--long"),
     Part::new("packages", "Install and test the packages outside of the checkout")
