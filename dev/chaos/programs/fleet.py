@@ -5,6 +5,8 @@ import os
 import subprocess
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -14,7 +16,17 @@ TICK_S = 0.05
 PROCESS = f"{os.environ['FLEET_WORKER']}/{os.getpid()}"
 LEDGER = os.open("ledger", os.O_WRONLY | os.O_APPEND)
 
+# The start of the reason for which a handler is interrupted in an outage.
+OUTAGE = "no response"
+
 app = pinfold.App("/fleet")
+pool = ThreadPoolExecutor()
+
+
+@app.lifespan
+def close_pool() -> Iterator[None]:
+    yield
+    pool.shutdown()
 
 
 def record(event: str, details: str) -> None:
@@ -26,6 +38,7 @@ class Script:
     ticks: int
     step_ms: int
     spawns: bool
+    uses_pool: bool
     prints: bool
     cleanup: int
     failures: int
@@ -82,14 +95,33 @@ async def shared(terms: str, script: Script) -> None:
             run.has_noticed = True
 
 
-@app.task(name="exclusive")
-def exclusive(terms: str, script: Script) -> None:
-    run = Run()
+def run_blocking(run: Run, terms: str, script: Script) -> None:
     for pause_s in run.pauses(terms, script):
         try:
             time.sleep(pause_s)
         except asyncio.CancelledError:
             run.has_noticed = True
+
+
+def run_in_pool(run: Run, terms: str, script: Script) -> None:
+    """Wait for a thread that takes the ticks, and leave it running in an outage."""
+    future = pool.submit(copy_context().run, run_blocking, run, terms, script)
+    while True:
+        try:
+            return future.result()
+        except asyncio.CancelledError as error:
+            if str(error).startswith(OUTAGE):
+                raise
+            # After any other interruption, a thread that is left running may overlap the retry.
+            run.has_noticed = True
+
+
+@app.task(name="exclusive")
+def exclusive(terms: str, script: Script) -> None:
+    if script.uses_pool:
+        run_in_pool(Run(), terms, script)
+    else:
+        run_blocking(Run(), terms, script)
 
 
 @app.task(name="alert")

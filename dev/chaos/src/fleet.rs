@@ -1,9 +1,10 @@
 //! `cargo x chaos fleet`: runs jobs on `pinfold work` while workers and servers fail.
 //!
-//! A seed begins with a calm phase, in which jobs must start beside handlers that compute. Then the
-//! `operator` submits, cancels, retries and purges a random mix of jobs. Meanwhile the three
-//! servers and one `worker` in each language suffer faults independently. The handlers and the
-//! harness append what they do to one `ledger`, and the `judge` reads nothing else.
+//! A seed begins with a calm phase, in which jobs must start beside handlers that compute. Next,
+//! the Python worker loses a job whose handler waits for a pool. Then the `operator` submits,
+//! cancels, retries and purges a random mix of jobs. Meanwhile the three servers and one `worker`
+//! in each language suffer faults independently. The handlers and the harness append what they do
+//! to one `ledger`, and the `judge` reads nothing else.
 //!
 //! A seed determines the jobs and the faults, but not how the processes interleave. A seed that
 //! has failed can therefore pass, so keep its ledger.
@@ -22,6 +23,7 @@ use crate::faults::injection::Fault;
 use crate::harness::parse_seeds;
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
+use job::NewJob;
 use ledger::Ledger;
 use operator::Operator;
 use std::ops::Range;
@@ -113,6 +115,10 @@ async fn run_seed(
         finished = operator.run_calm_phase() => finished?,
         Err(error) = async { try_join!(python.watch(), node.watch(), c.watch()) } => Err(error)?,
     }
+    tokio::select! {
+        finished = lose_pool_user(&operator, &mut python) => finished?,
+        Err(error) = async { try_join!(node.watch(), c.watch()) } => Err(error)?,
+    }
 
     let canaries = operator.submit_canaries(&LANGUAGES).await?;
     let end = Instant::now() + duration;
@@ -139,6 +145,23 @@ async fn run_seed(
         judge::judge(&history).iter().map(|it| it.show(&history)).collect();
     ensure!(violations.is_empty(), "{} violations\n{}", violations.len(), violations.join("\n"));
     Ok(())
+}
+
+/// Cuts the Python worker off while a handler waits for a pool, until the next job of its limit has
+/// started elsewhere. Random faults rarely hit such a handler while a successor has a free slot.
+async fn lose_pool_user(operator: &Operator<'_>, python: &mut Worker<'_>) -> Result<()> {
+    let [pool_user, successor] = NewJob::pool_user_and_successor();
+    tokio::select! {
+        started = operator.start(&pool_user) => started?,
+        Err(error) = python.watch() => Err(error)?,
+    }
+
+    python.cut_off()?;
+    tokio::select! {
+        started = operator.start(&successor) => started?,
+        Err(error) = python.watch() => Err(error)?,
+    }
+    python.reconnect()
 }
 
 /// Injects one fault after another into the servers. All of them serve when this returns.

@@ -5,7 +5,7 @@
 //! | Line | Writer | Meaning |
 //! |---|---|---|
 //! | `start RUN ATTEMPT MAX_ATTEMPTS TERM...` | handler | It was called. See [`Terms`]. |
-//! | `tick RUN` | handler | It is still running. |
+//! | `tick RUN` | handler | It, or its pool's thread or subprocess, is still running. |
 //! | `end RUN HOW MS` | handler | It returns next, after `MS`: `done`, `failed` or `stopped`. |
 //! | `alert WORKER/PID JOB` | handler | The `on_failure` task of `JOB` runs. |
 //! | `submitted JOB TERM...` | operator | A submit has created the job. |

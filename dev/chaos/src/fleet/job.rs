@@ -28,6 +28,10 @@ struct Script {
     /// Whether a subprocess takes each step and writes its line. A subprocess that survives its
     /// handler therefore counts as an overlap.
     spawns: bool,
+    /// Whether Python's `exclusive` handler waits for a pool's thread, which takes the ticks and
+    /// writes their lines. It leaves that thread running in an outage, so a thread that survives
+    /// its lost job counts as an overlap.
+    uses_pool: bool,
     /// Whether the handler prints a line after each tick.
     prints: bool,
     /// The number of further ticks after a cancellation. If it is 0, the handler never looks.
@@ -51,6 +55,8 @@ impl Script {
             script.ticks = (ticks * TICK_MS).div_ceil(script.step_ms);
             script.spawns = random.bool();
         }
+        // A handler whose thread has noticed the cancellation is not interrupted.
+        script.uses_pool = script.cleanup == 0 && random.bool();
         script
     }
 }
@@ -90,6 +96,22 @@ impl NewJob {
         let ticks = random.u32(15..40);
         let script = Script { ticks, prints: true, cleanup: 1, ..Script::default() };
         NewJob::routed(language, TaskOptions::new().name(name).max_attempts(1), script)
+    }
+
+    /// Returns a Python job that waits for a pool until it is stopped, and a job for Node that can
+    /// start only after that.
+    pub(super) fn pool_user_and_successor() -> [NewJob; 2] {
+        let limit = KeyLimit { key: "pool".to_owned(), max_running: 1, ..KeyLimit::default() };
+        let options = TaskOptions::new().limit(limit);
+        let endless = Script { ticks: u32::MAX, uses_pool: true, ..Script::default() };
+        let job = |language, options: TaskOptions, script| {
+            let terms = vec!["pool=1".to_owned(), format!("needs:{language}")];
+            NewJob::new(options.needs([language]), terms, script)
+        };
+        [
+            job("python", options.clone().name("exclusive").max_attempts(1), endless),
+            job("node", options.name("shared").max_attempts(100), Script::default()),
+        ]
     }
 
     /// Draws a job. `schedule` names the schedule with `skip_overlap` that submits it, if any.

@@ -23,7 +23,8 @@ const SCHEDULES: [&str; 2] = ["a", "b"];
 const SCHEDULE_INTERVAL: Duration = Duration::from_millis(500);
 /// The number of short jobs that each worker must start in the calm phase.
 const SHORT_JOBS: usize = 3;
-/// Maximum time for each wait of the calm phase. The judge's bound on progress is much lower.
+/// Maximum time for each wait before the random faults. The judge's bound on progress in the calm
+/// phase is much lower.
 const CALM_TIMEOUT: Duration = Duration::from_secs(180);
 /// Maximum time for the remaining jobs to end, once no fault is left and no handler sleeps.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(180);
@@ -91,6 +92,13 @@ impl<'a> Operator<'a> {
             self.call("cancel", job, self.queue.cancel(job, "chaos")).await?;
         }
         Ok(())
+    }
+
+    /// Submits a job while the servers have no fault, and waits until its handler has been called.
+    pub(super) async fn start(&self, job: &NewJob) -> Result<()> {
+        let id = self.submit_new(job).await?;
+        let started = self.wait_until(|history| history.has_started(id.as_str())).await;
+        started.with_context(|| format!("{id} does not start"))
     }
 
     /// Submits a [`NewJob::canary`] for each language.

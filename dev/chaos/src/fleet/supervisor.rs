@@ -227,4 +227,13 @@ mod tests {
             assert!(text.contains(message), "{source} no longer logs {message:?}");
         }
     }
+
+    /// If this reason changed unnoticed, no handler would leave its thread running.
+    #[test]
+    fn python_handler_still_recognises_an_outage() {
+        for source in ["dev/chaos/programs/fleet.py", "core/recipes/src/base/guard.rs"] {
+            let text = std::fs::read_to_string(workspace::root().join(source)).unwrap();
+            assert!(text.contains("\"no response"), "{source} has another reason for an outage");
+        }
+    }
 }

@@ -145,14 +145,24 @@ impl<'a> Worker<'a> {
                 self.ledger.write(&format!("thaw {name}"))
             }
             _ => {
-                self.ledger.write(&format!("note {name} is cut off"))?;
-                let cut = if self.random.bool() { Relay::silence } else { Relay::close };
-                self.links.iter().for_each(cut);
+                self.cut_off()?;
                 self.watch_until(end).await?;
-                self.links.iter().for_each(Relay::open);
-                self.ledger.write(&format!("note {name} is reachable"))
+                self.reconnect()
             }
         }
+    }
+
+    /// Cuts the links to all servers, in a random way.
+    pub(super) fn cut_off(&mut self) -> Result<()> {
+        self.ledger.write(&format!("note {} is cut off", self.current().name))?;
+        let cut = if self.random.bool() { Relay::silence } else { Relay::close };
+        self.links.iter().for_each(cut);
+        Ok(())
+    }
+
+    pub(super) fn reconnect(&self) -> Result<()> {
+        self.links.iter().for_each(Relay::open);
+        self.ledger.write(&format!("note {} is reachable", self.current().name))
     }
 
     /// Records the supervisors' lapses and exits. Only returns if one of them fails.
