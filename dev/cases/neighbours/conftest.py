@@ -69,6 +69,9 @@ def collector(monkeypatch: pytest.MonkeyPatch) -> Iterator[Collector]:
     with Collector() as collector:
         monkeypatch.setenv("SENTRY_DSN", f"http://key@{collector.address}/1")
         monkeypatch.setenv("DD_TRACE_AGENT_URL", f"http://{collector.address}")
+        # If a request fails, dd-trace sends its metrics as datagrams to this address instead.
+        monkeypatch.setenv("DD_DOGSTATSD_HOST", "127.0.0.1")
+        monkeypatch.setenv("DD_DOGSTATSD_PORT", str(collector.server_port))
         for feature in ("CRASHTRACKING", "INSTRUMENTATION_TELEMETRY", "REMOTE_CONFIGURATION"):
             monkeypatch.setenv(f"DD_{feature}_ENABLED", "false")
 

@@ -14,8 +14,12 @@ import pinfold
 
 EXAMPLE = "frameworks/pm2/worker.mjs"
 
-# What pm2 does to a process: it listens for rejections, and keeps a channel open.
-SURVIVOR = "process.on('unhandledRejection', () => {}); setInterval(() => {}, 1000);"
+# Like pm2, this host survives rejections, stays alive, and imports the program.
+HOST = """
+process.on("unhandledRejection", () => {});
+setInterval(() => {}, 1000);
+import("./worker.mjs");
+"""
 
 
 def deny_writes(hosts):
@@ -47,8 +51,8 @@ def pm2(hosts, tmp_path):
 
 def test_failed_worker_exits_although_its_host_survives_rejections(hosts, tmp_path, copy_example):
     deny_writes(hosts)
-    (tmp_path / "survivor.cjs").write_text(SURVIVOR)
-    command = ["node", "--require", "./survivor.cjs", copy_example(EXAMPLE)]
+    copy_example(EXAMPLE)
+    command = ["node", "--eval", HOST]
     env = os.environ | {"PINFOLD_HOSTS": hosts}
     ended = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, timeout=PATIENCE)
     assert ended.returncode == 1
