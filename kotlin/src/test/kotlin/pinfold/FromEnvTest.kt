@@ -30,7 +30,7 @@ class FromEnvTest {
                 )
 
             val process = child.redirectErrorStream(true).start()
-            val output = process.inputReader().readText()
+            val output = process.inputStream.bufferedReader().readText()
             assertEquals(0, process.waitFor(), output)
             assertFailsWith<NoAuthException> { stranger.get("/own") }
         }
