@@ -1,6 +1,6 @@
 import os
 
-from sqlalchemy import create_engine
+from sqlalchemy import create_engine, update
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
 import pinfold
@@ -26,7 +26,7 @@ outbox = app.outbox(engine)  # or a function that opens a DB-API connection
 @app.task
 def send_receipt(order_id: int) -> None:
     with Session(engine) as session, session.begin():
-        session.get_one(Order, order_id).has_receipt = True
+        session.execute(update(Order).where(Order.id == order_id).values(has_receipt=True))
 
 
 # [readme submit

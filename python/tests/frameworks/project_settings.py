@@ -8,6 +8,9 @@ from settings import DATABASES, INSTALLED_APPS, TASKS
 
 __all__ = ["DATABASES", "INSTALLED_APPS", "TASKS"]
 
+# This is the default from Django 5.0.
+USE_TZ = True
+
 TASKS["default"]["OPTIONS"] |= {
     "modules": ["project_tasks"],
     "worker_queues": os.environ.get("WORKER_QUEUES", "").split(),

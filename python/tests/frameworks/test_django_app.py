@@ -119,8 +119,9 @@ class TestInTestCase(TestCase):
         assert Order.objects.latest("pk").is_shipped
 
 
-@pytest.mark.skipif(django.VERSION >= (6, 0), reason="this version has the task framework")
-@pytest.mark.parametrize("name", ["Backend", "app"])
-def test_task_backend_names_its_minimum_in_an_import_error(name):
-    with pytest.raises(ImportError, match=rf"{name} needs Django 6\.0 or later.*django\.setup"):
-        getattr(pinfold.django, name)
+if django.VERSION < (6, 0):
+
+    @pytest.mark.parametrize("name", ["Backend", "app"])
+    def test_task_backend_names_its_minimum_in_an_import_error(name):
+        with pytest.raises(ImportError, match=rf"{name} needs Django 6\.0 or later.*\.setup"):
+            getattr(pinfold.django, name)

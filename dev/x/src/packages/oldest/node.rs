@@ -6,7 +6,8 @@ use crate::build::postgres::Postgres;
 use crate::build::{node, third_party, workspace};
 use crate::packages::{Job, node_outbox};
 use crate::{files, step};
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -91,6 +92,9 @@ fn test_outbox(job: &Job, package: &Path, modules: &Path) -> Result<()> {
     let tests = package.join(node_outbox::TESTS);
     let data = tempfile::tempdir()?;
     if !job.is_long {
+        // Node reports success if a pattern matches no test.
+        let has_test = fs::read_to_string(&tests)?.contains(HUNG_CONNECTION_TEST);
+        ensure!(has_test, "{} has no test called {HUNG_CONNECTION_TEST:?}", node_outbox::TESTS);
         let server = Postgres::newest()?.start(data.path())?;
         let mut runner = node_outbox::test_runner(&server, &modules)?;
         return step::run(runner.args(["--test-name-pattern", HUNG_CONNECTION_TEST]).arg(tests));

@@ -27,13 +27,10 @@ pub(super) const LIBRARIES: &[Minimum] = &[
 
 /// The libraries that only the long form uses.
 pub(super) const LONG_LIBRARIES: &[Minimum] = &[
-    Minimum::new("gevent", "gevent==22.10.2"),
+    Minimum::new("gevent", "gevent==23.9.1"),
     Minimum::new("OpenTelemetry for Python", "opentelemetry-sdk==1.20.0"),
     Minimum::new("mypy", "mypy==1.8.0"),
 ];
-
-/// This gevent needs the greenlet of its time, and `pkg_resources`.
-const LONG_TEST_PACKAGES: &[&str] = &["greenlet==2.0.2", "setuptools==65.5.1", python::HYPOTHESIS];
 
 pub(super) const DJANGO_BACKEND: Minimum = Minimum::new("Django's task backend", "django==6.0");
 
@@ -106,7 +103,7 @@ fn test_short(oldest: &PythonEnvironment) -> Result<()> {
 }
 
 fn test_long(job: &Job, oldest: &PythonEnvironment) -> Result<()> {
-    let libraries = packages(LONG_LIBRARIES, LONG_TEST_PACKAGES);
+    let libraries = packages(LONG_LIBRARIES, &[python::HYPOTHESIS]);
     let mut integrations = package_tests(oldest);
     oldest.replace_libraries(&mut integrations, "long", &libraries)?;
     let mut mypy = oldest.module("mypy");
