@@ -5,7 +5,7 @@ use super::trial::{self, Trial};
 use super::{Job, Kind, Step, VERSION, interpreters, sources, wheel};
 use crate::build::{cache, python, workspace};
 use crate::guides::applications::check_sum;
-use crate::step;
+use crate::{files, step};
 use anyhow::{Result, ensure};
 use fs_err as fs;
 use pinfold_process::ServerProcess;
@@ -26,6 +26,11 @@ pub(super) const STEPS: &[Step] = &[
         description: "resolving the Python package in the repository",
         kind: Kind::Install,
         run: test_metadata,
+    },
+    Step {
+        description: "resolving a clone's new version with uv",
+        kind: Kind::Install,
+        run: test_new_version_in_uv,
     },
     Step { description: "installing the sdist", kind: Kind::FromSource, run: test_sdist },
     Step {
@@ -50,6 +55,8 @@ pub(super) const FREE_THREADED_STEPS: &[Step] = &[
 
 /// The calls that a type checker must accept or reject.
 const TYPED_USAGE: &str = "python/tests/app/typed_usage.py";
+
+const UV: &str = "uv==0.14.0";
 
 fn package() -> PathBuf {
     workspace::root().join("python")
@@ -127,6 +134,33 @@ fn test_metadata(_job: &Job) -> Result<()> {
             "expected pinfold {VERSION} in {}, but pip found {metadata}",
             source.display()
         );
+    }
+    Ok(())
+}
+
+/// Checks that uv notices when the version of a clone changes. uv caches the metadata of a
+/// directory under the same key as its wheel, so this needs no compilation.
+fn test_new_version_in_uv(job: &Job) -> Result<()> {
+    let dir = job.dir("uv")?;
+    for file in workspace::files()? {
+        files::copy(&workspace::root().join(&file), &dir.join("clone").join(&file))?;
+    }
+    let manifest = fs::read_to_string(dir.join("clone/Cargo.toml"))?;
+    let uv = cache::venv("uv", &[UV])?.with_file_name("uv");
+    let python = PathBuf::from(toolchain::tool("python")?.get_program());
+
+    for version in [VERSION, "99.0.0"] {
+        let updated = manifest.replace(&format!("\"{VERSION}\""), &format!("\"{version}\""));
+        fs::write(dir.join("clone/Cargo.toml"), updated)?;
+
+        // The requirements conflict unless uv finds this version in the directory.
+        for source in ["./clone", "./clone/python"] {
+            fs::write(dir.join("requirements.in"), format!("{source}\npinfold=={version}\n"))?;
+            let mut compile = command(&uv, &["pip", "compile", "requirements.in"]);
+            compile.args(["--offline", "--no-build-isolation", "--cache-dir=cache", "--python"]);
+            step::prepend_path(&mut compile, &python.with_file_name(""));
+            step::output(compile.arg(&python).current_dir(&dir))?;
+        }
     }
     Ok(())
 }
