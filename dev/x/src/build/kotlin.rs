@@ -252,8 +252,8 @@ fn parse_test_count(output: &str) -> usize {
     last.and_then(|(_, rest)| rest.split(',').next()?.parse().ok()).unwrap_or(0)
 }
 
-/// Copies the native library into the build directory `dir`, to where JNA expects it inside the jar.
-/// On Linux, the copy has no debug information.
+/// Copies the native library into the build directory `dir`, to where JNA expects it inside the
+/// jar. On Linux, the copy has no debug information.
 fn stage_library(library: &Path, dir: &Path) -> Result<()> {
     let os = if cfg!(target_os = "macos") { "darwin" } else { OS };
     let platform = format!("{os}-{}", ARCH.replace('_', "-"));
