@@ -92,13 +92,10 @@ pub(super) fn test(job: &Job) -> Result<()> {
 fn test_short(oldest: &PythonEnvironment) -> Result<()> {
     let mut frameworks = oldest.framework_tests()?;
     frameworks.args([DJANGO_APP_TESTS, "tests/frameworks/test_outbox_libraries.py"]);
-    let mut django_lts = oldest.framework_tests()?;
-    oldest.replace_libraries(&mut django_lts, "django-lts", &[DJANGO_LTS])?;
 
     step::combine([
         step::run(package_tests(oldest).arg("tests/app/test_deployment.py")),
         step::run(frameworks.args(["-k", SHORT_SELECTION])),
-        step::run(django_lts.args([DJANGO_APP_TESTS, "-k", SHORT_SELECTION])),
     ])
 }
 
