@@ -85,13 +85,9 @@ def test_holders_survive_a_frozen_server_despite_slow_lookups_and_silent_address
     names, start_ensemble, cleanup
 ):
     servers = start_ensemble(["127.0.0.11", "127.0.0.12", "127.0.0.13"])
-    records = {
-        name: [*SILENT_ADDRESSES, server.address]
-        for name, server in zip(NAMES, servers, strict=True)
-    }
     follower = next(index for index, it in enumerate(servers) if "follower" in it.status())
     # Only the follower has a record at first, so all clients connect to it.
-    names.records = {NAMES[follower]: records[NAMES[follower]]}
+    names.records = {NAMES[follower]: [servers[follower].address]}
     names.set_timeout(1)
     names.dead.add(FIRST_NAME_SERVER)
 
@@ -106,7 +102,8 @@ def test_holders_survive_a_frozen_server_despite_slow_lookups_and_silent_address
 
     with ThreadPoolExecutor(12) as pool:
         holders = list(pool.map(acquire, range(12)))
-    names.records = records
+    for name, server in zip(NAMES, servers, strict=True):
+        names.records[name] = [*SILENT_ADDRESSES, server.address]
     servers[follower].process.send_signal(signal.SIGSTOP)
 
     def have_moved():
