@@ -78,6 +78,14 @@ test("a preloaded module that fails is not blamed on the package", async (t) => 
   assert.doesNotMatch(log, /install the current pinfold/);
 });
 
+test("a wrapper's filter can pass Node's output on after Node has exited", async (t) => {
+  const dir = project({ "tasks.cjs": tasks("1") });
+  const filter = "while kill -0 $$ 2>/dev/null; do sleep 0.05; done; exec cat";
+  const wrapper = `#!/usr/bin/env bash\nexec > >(${filter})\nexec "${process.execPath}" "$@"\n`;
+  writeFileSync(join(dir, "node.sh"), wrapper, { mode: 0o755 });
+  assert.equal(await work(t, dir, "", "tasks.cjs", "--node", "./node.sh").get(), 1);
+});
+
 for (const extension of ["jsx", "tsx"]) {
   const file = `tasks.${extension}`;
 

@@ -39,6 +39,18 @@ def test_worker_starts_and_stops_despite_the_hook(hosts, tmp_path, hook, name):
         assert supervisor.stop() == 0
 
 
+def test_exit_handler_of_the_hook_runs_in_each_interpreter(hosts, tmp_path, hook):
+    hook.write_text(
+        "import atexit, os\n"
+        "os.mkdir(f'running-{os.getpid()}')\n"
+        "atexit.register(os.rmdir, f'running-{os.getpid()}')"
+    )
+    with supervise(tmp_path, hosts, "-p1") as supervisor, submitter(hosts) as app:
+        child = app.remote("pid").submit().result(PATIENCE)
+        assert [path.name for path in tmp_path.glob("running-*")] == [f"running-{child}"]
+        assert supervisor.stop() == 0
+
+
 def test_import_error_is_reported_despite_a_thread(hosts, tmp_path, hook):
     hook.write_text(HOOKS["thread"])
     (tmp_path / "tasks.py").write_text("import absent_library")

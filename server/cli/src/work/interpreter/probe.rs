@@ -5,17 +5,21 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::os::fd::AsFd;
 use std::path::Path;
+use std::pin::pin;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use rustix::io::ioctl_fionread;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
+use tokio::time::timeout;
 
 use super::NODE_PARENT_VARIABLES;
 use crate::commands::Failure;
+
+/// How long the pipes may stay open after the interpreter's exit. A wrapper's filter needs some
+/// time to pass the output on, whereas a process that a hook has started may never close them.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs an interpreter, and returns its output. It is killed if it does not exit within `limit`.
 pub(super) async fn probe(
@@ -30,7 +34,7 @@ pub(super) async fn probe(
     }
 
     let program = program.display();
-    match tokio::time::timeout(limit, output_until_exit(command)).await {
+    match timeout(limit, collect_output(command)).await {
         Ok(Ok(output)) => Ok(output),
         Ok(Err(error)) => Err(Failure::System(format!("cannot execute {program}: {error}"))),
         Err(_) => Err(Failure::System(format!(
@@ -46,36 +50,25 @@ pub(super) fn describe_failed_start(program: &Path, output: &Output) -> String {
     text.trim_end().to_owned()
 }
 
-/// Returns what the process has written when it exits.
-///
-/// [`Command::output`] also waits for the pipes to close, which a process that has inherited them
-/// can prevent for ever.
-async fn output_until_exit(mut command: Command) -> io::Result<Output> {
+/// Like [`Command::output`], but waits only [`CLOSE_TIMEOUT`] for the pipes to close.
+async fn collect_output(mut command: Command) -> io::Result<Output> {
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let mut stdout_pipe = child.stdout.take().expect("stdout is piped");
     let mut stderr_pipe = child.stderr.take().expect("stderr is piped");
 
     // The process would block on a full pipe, so we read while we wait.
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-    let status = loop {
+    let status = {
+        let mut read = pin!(async {
+            tokio::join!(stdout_pipe.read_to_end(&mut stdout), stderr_pipe.read_to_end(&mut stderr))
+        });
         tokio::select! {
-            status = child.wait() => break status?,
-            Ok(1..) = stdout_pipe.read_buf(&mut stdout) => {}
-            Ok(1..) = stderr_pipe.read_buf(&mut stderr) => {}
+            _ = &mut read => child.wait().await?,
+            status = child.wait() => {
+                let _ = timeout(CLOSE_TIMEOUT, read).await;
+                status?
+            }
         }
     };
-
-    stdout.extend(read_queued(&stdout_pipe)?);
-    stderr.extend(read_queued(&stderr_pipe)?);
     Ok(Output { status, stdout, stderr })
-}
-
-/// Returns the bytes that are in a pipe now, without waiting for more.
-fn read_queued(pipe: &impl AsFd) -> io::Result<Vec<u8>> {
-    let mut bytes = vec![0; usize::try_from(ioctl_fionread(pipe)?).map_err(io::Error::other)?];
-    if !bytes.is_empty() {
-        let length = rustix::io::read(pipe, &mut bytes[..])?;
-        bytes.truncate(length);
-    }
-    Ok(bytes)
 }
