@@ -35,6 +35,7 @@ LEAVE_NOTHING = [
     "cancelled_future",
     "program_with_arguments",
     "program_of_one_word",
+    "program_with_a_space_in_its_path",
     "multiprocessing_queue_get",
     "multiprocessing_queue_get_with_timeout",
     "multiprocessing_simple_queue_get",

@@ -238,6 +238,12 @@ def program_of_one_word():
 
 
 @app.task
+def program_with_a_space_in_its_path():
+    report_in("communicate")
+    subprocess.run("/opt/monthly report", executable="/bin/sh", stdin=os.pipe()[0], check=True)
+
+
+@app.task
 def multiprocessing_queue_get():
     items = fork.Queue()
     report_in("get")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import os
 import time
 from _thread import start_new_thread
 from collections.abc import Callable
@@ -42,3 +43,5 @@ def finish_logging_at_exit() -> None:
             sleep(_POLL_SECONDS)
 
     atexit.register(wait)
+    # A forked process does not have those threads.
+    os.register_at_fork(after_in_child=_unfinished.clear)

@@ -28,7 +28,7 @@ class InterruptedWait:
 
     def __init__(self, frame: FrameType | None) -> None:
         stack = list(_walk_outwards(frame))
-        self._was_for_work = any(map(_waits_for_work, stack)) and not any(map(_reads_queue, stack))
+        self._was_for_work = any(map(_waits_for_work, stack)) and not any(map(_leaves_none, stack))
         self._future = next(filter(None, map(_awaited_future, stack)), None)
 
     def has_left_work(self, earlier_threads: list[threading.Thread]) -> bool:
@@ -80,9 +80,15 @@ def _waits_for_shell(frame: FrameType) -> bool:
     return False
 
 
-def _reads_queue(frame: FrameType) -> bool:
-    """Returns ``True`` for the ``get`` of a ``multiprocessing`` queue, which starts no work."""
+def _leaves_none(frame: FrameType) -> bool:
+    """Returns ``True`` for a call that leaves no work, whatever its inner calls wait for.
+
+    Without a shell, ``subprocess.run`` kills its only program. The ``get`` of a ``multiprocessing``
+    queue starts no work.
+    """
     location = _location(frame)
+    if location in (("subprocess", "run"), ("subprocess", "call")):
+        return not _waits_for_shell(frame)
     if location == ("multiprocessing.managers", "_callmethod"):
         return frame.f_locals.get("methodname") == "get"
     return location == ("multiprocessing.queues", "get")
