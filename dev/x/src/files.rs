@@ -76,7 +76,7 @@ pub fn remove_dir(dir: &Path) -> Result<()> {
 /// Waits for an exclusive lock on the file at `path`, and holds it until the result is dropped.
 ///
 /// Parts of `cargo x test` that run in parallel use it to prepare shared files only once.
-pub(crate) fn lock(path: &Path) -> Result<fs::File> {
+pub fn lock(path: &Path) -> Result<fs::File> {
     let file = fs::File::create(path)?;
     file.lock()?;
     Ok(file)

@@ -30,6 +30,7 @@ use suites::{Selection, Suite};
 use xtask::build::release::{RELEASES, Release};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
+use xtask::test::parallel;
 
 /// The intentional differences from the releases. Each entry is the newest release that differs,
 /// and the exact message that a check reports for the difference.
@@ -132,7 +133,7 @@ enum Check {
 }
 
 /// Compares the working tree with one release and returns a message for each incompatibility.
-type Comparison = Box<dyn Fn(&Release) -> Result<Vec<String>>>;
+type Comparison = Box<dyn Fn(&Release) -> Result<Vec<String>> + Sync>;
 
 /// A check that is ready to run.
 enum Prepared {
@@ -172,8 +173,13 @@ pub(crate) fn run(args: Args) -> Result<()> {
             Ok(Prepared::Comparison(compare)) => {
                 // These checks compile each release on their first run.
                 let is_brief = args.quick && matches!(check, Check::RustApi | Check::SharedQueue);
-                for release in &releases[if is_brief { releases.len() - 1 } else { 0 }..] {
-                    let outcome = compare(release).and_then(|found| verdict(release, found));
+                let releases = &releases[if is_brief { releases.len() - 1 } else { 0 }..];
+                // The check of stored data mostly waits for the archived sessions to expire.
+                let threads = if check == Check::Stored { releases.len() } else { 1 };
+                let outcomes = parallel::map(threads, releases, |release| {
+                    compare(release).and_then(|found| verdict(release, found))
+                });
+                for (release, outcome) in releases.iter().zip(outcomes) {
                     let label = format!("{name} {}", release.commit);
                     step::record_result(&label, outcome, &mut failures);
                 }

@@ -21,9 +21,10 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use xtask::build::{python, workspace};
 use xtask::files;
 use xtask::step;
@@ -43,6 +44,10 @@ const FLOWS: &str = "/flow";
 
 /// The maximum time for checking one archive after its servers have started.
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Limits how many archives are being opened at once. A tree must be compared before its archived
+/// sessions expire, so that step must not compete with dozens of starting servers.
+static OPENING: Semaphore = Semaphore::const_new(3);
 
 /// The contents of `expected.json`.
 #[derive(Deserialize)]
@@ -96,6 +101,10 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
     let file = file.context("the archive has no expected.json")?;
     let expected: Expected = serde_json::from_str(&read(file)?).context("invalid expected.json")?;
     let directory = file.parent().unwrap_or(unpacked.path());
+
+    let _ports = lock_peer_ports(&files)?;
+    let runtime = tokio::runtime::Runtime::new()?;
+    let opening = runtime.block_on(OPENING.acquire())?;
     if directory.join("backup").exists() {
         let mut restore = Command::new(binary);
         step::output(restore.current_dir(directory).args(["restore", "backup", "data"]))?;
@@ -107,11 +116,14 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
         parallel::map(configs.len(), &configs, |config| start_server(binary, directory, config));
     let servers = servers.into_iter().collect::<Result<Vec<_>>>()?;
     ensure!(!servers.is_empty(), "the archive has no 1.cfg");
+
     let checks = async {
         for server in &servers {
             compare_tree(server.address(), &expected).await?;
         }
         resume_session(&servers, &expected).await?;
+        drop(opening);
+
         let address = servers[0].address();
         let double = |number: Value| Some(2 * number.as_i64()?);
         run_waiting_tasks(address, QUEUE, &expected.waiting, double).await?;
@@ -126,13 +138,27 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
         let Some(flows) = &expected.flows else { return Ok(()) };
         finish_workflows(address, flows).await
     };
-    let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(async { tokio::time::timeout(TIMEOUT, checks).await })?
+}
+
+/// Waits until no other archive uses one of the ports in the member lines of these `files`.
+fn lock_peer_ports(files: &[PathBuf]) -> Result<Vec<impl Sized + use<>>> {
+    let mut ports = BTreeSet::new();
+    for config in files.iter().filter(|file| file.to_string_lossy().contains("1.cfg")) {
+        for member in read(config)?.lines().filter(|line| line.starts_with("server.")) {
+            ports.extend(member.split([':', ';']).filter_map(|field| field.parse::<u16>().ok()));
+        }
+    }
+    // The locks are taken in ascending order, so two archives cannot wait for each other.
+    let locks = workspace::target_dir()?;
+    let lock = |port| files::lock(&locks.join(format!("port-{port}.lock")));
+    ports.into_iter().map(lock).collect()
 }
 
 /// Starts a server on its archived configuration, with a free client port.
 ///
-/// The peer ports stay as archived, because the ensemble's membership is part of the data.
+/// The peer ports stay as archived, because the ensemble's membership is part of the data. They
+/// are on 127.0.0.1, so a client port on another address cannot take one that an archive needs.
 fn start_server(binary: &Path, directory: &Path, config: &Path) -> Result<ServerProcess> {
     let text = read(config)?;
     let data = text.lines().find_map(|line| line.strip_prefix("dataDir=")).map(Path::new);
@@ -144,7 +170,7 @@ fn start_server(binary: &Path, directory: &Path, config: &Path) -> Result<Server
     let log = config.with_extension("log");
     let mut command = Command::new(binary);
     command.current_dir(base).stderr(File::create(&log)?);
-    command.args(["serve", "--listen", "127.0.0.1:0", "--data-dir"]).arg(data);
+    command.args(["serve", "--listen", "127.0.0.2:0", "--data-dir"]).arg(data);
     command.arg("--config").arg(config).arg("-Dadmin.enableServer=false");
     command.arg(format!("-Dzookeeper.DigestAuthenticationProvider.superDigest={SUPER_DIGEST}"));
     // The archives contain a znode whose TTL has expired. A very long check interval keeps the
