@@ -31,7 +31,9 @@ function work(t, dir, nodeOptions, ...args) {
   const root = `/start-up-${process.pid}-${roots++}`;
   const env = { ...process.env, PINFOLD_HOSTS: hosts, NODE_OPTIONS: nodeOptions, ROOT: root };
   const stdio = ["ignore", "ignore", "pipe"];
-  const worker = spawn(program, ["work", "-p1", ...args], { cwd: dir, env, stdio });
+  // A start runs Node up to three times, which can exceed the default limit on a loaded machine.
+  const command = ["work", "-p1", "--import-timeout=2m", ...args];
+  const worker = spawn(program, command, { cwd: dir, env, stdio });
   let log = "";
   worker.stderr.on("data", (text) => (log += text));
   const ended = once(worker, "close").then(([status]) => ({ status, log }));
