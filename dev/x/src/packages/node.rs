@@ -146,7 +146,7 @@ fn test_registry(job: &Job) -> Result<()> {
 
 fn install(dir: &Path, mut npm: Command, package: &OsStr) -> Result<()> {
     fs::write(dir.join("package.json"), "{\"private\":true,\"type\":\"module\"}\n")?;
-    npm.args(["install", "--foreground-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
+    npm.args(["install", "--no-audit", "--no-fund", "--loglevel=error"]);
     trial::install(npm.arg(package))?;
     trial::check_licences(&dir.join("node_modules/pinfold"))
 }
