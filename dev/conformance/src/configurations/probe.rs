@@ -174,8 +174,8 @@ fn try_create(instance: &Instance, stores: &Stores) -> Result<String, Connection
     Ok(format!("{code}, session of {} ms", session.granted.timeout_ms))
 }
 
-/// Waits until every server is serving under the same leader, or listens for its peers if it has no
-/// client port. If a server exits, the error is the last line of its log.
+/// Waits until every server is serving on all of its client ports under the same leader, or listens
+/// for its peers if it has none. If a server exits, the error is the last line of its log.
 fn wait_until_serving(
     processes: &mut [ServerProcess],
     instances: &[Instance],
@@ -194,7 +194,15 @@ fn wait_until_serving(
         };
         let servers = processes.iter().zip(instances);
         let portless = servers.filter(|(process, it)| !it.has_client_port() && listens(process));
-        if serving + portless.count() == instances.len() && leaders <= 1 {
+        // A standalone ZooKeeper serves its plaintext port before it opens its secure port.
+        let awaits_secure_port = |instance: &Instance| {
+            instance.secure_address.is_some()
+                && ask(instance, stores, "conf").contains("secureClientPort=-1")
+        };
+        if serving + portless.count() == instances.len()
+            && leaders <= 1
+            && !instances.iter().any(awaits_secure_port)
+        {
             return Ok(());
         }
 
