@@ -192,21 +192,22 @@ impl Runner<'_> {
     }
 }
 
-/// Prints the last lines of each failed part of a level, and a row for each part.
+/// Prints a row for each part of a level, and then the last lines of each failed part. Those lines
+/// follow the table, because a log viewer may show only the end of the output.
 fn print_summary(outcomes: &[Outcome], seconds: u64) {
-    let failed_parts = outcomes.iter().filter(|outcome| outcome.report.failed > 0);
-    for outcome in failed_parts.filter(|outcome| !outcome.output.is_empty()) {
-        let lines: Vec<_> = outcome.output.lines().collect();
-        let last_lines = lines[lines.len().saturating_sub(REPEATED_LINES)..].join("\n");
-        println!("==== last lines of {}\n{last_lines}", outcome.name);
-    }
-
     println!();
     for Outcome { name, report: Report { passed, failed, .. }, duration, .. } in outcomes {
         let (status, seconds) = (if *failed == 0 { "ok" } else { "FAILED" }, duration.as_secs());
         println!("{name:16} {status:7} {passed:6} passed {failed:4} failed {seconds:5} s");
     }
     println!("{:16} {seconds:39} s", "all");
+
+    let failed_parts = outcomes.iter().filter(|outcome| outcome.report.failed > 0);
+    for outcome in failed_parts.filter(|outcome| !outcome.output.is_empty()) {
+        let lines: Vec<_> = outcome.output.lines().collect();
+        let last_lines = lines[lines.len().saturating_sub(REPEATED_LINES)..].join("\n");
+        println!("==== last lines of {}\n{last_lines}", outcome.name);
+    }
 }
 
 /// Prints the skipped checks of all levels, and finally the line `N passed, N failed`.
