@@ -68,6 +68,15 @@ pub(crate) fn probe(
     }
     record("starts", 0, "yes");
 
+    if let ServerProgram::ZooKeeper(_) = program {
+        // A standalone ZooKeeper serves its plaintext port before it opens its secure port.
+        let servers = processes.iter_mut().zip(instances);
+        for (process, instance) in servers.filter(|(_, it)| it.secure_address.is_some()) {
+            let is_open = || !ask(instance, stores, "conf").contains("secureClientPort=-1");
+            process.wait_until(|_| is_open())?;
+        }
+    }
+
     let reachable = Vec::from_iter(instances.iter().filter(|instance| instance.has_client_port()));
     query_settings(&reachable, stores, &mut record);
     if sample.admitted.is_some() {
@@ -174,8 +183,8 @@ fn try_create(instance: &Instance, stores: &Stores) -> Result<String, Connection
     Ok(format!("{code}, session of {} ms", session.granted.timeout_ms))
 }
 
-/// Waits until every server is serving on all of its client ports under the same leader, or listens
-/// for its peers if it has none. If a server exits, the error is the last line of its log.
+/// Waits until every server is serving under the same leader, or listens for its peers if it has no
+/// client port. If a server exits, the error is the last line of its log.
 fn wait_until_serving(
     processes: &mut [ServerProcess],
     instances: &[Instance],
@@ -194,15 +203,7 @@ fn wait_until_serving(
         };
         let servers = processes.iter().zip(instances);
         let portless = servers.filter(|(process, it)| !it.has_client_port() && listens(process));
-        // A standalone ZooKeeper serves its plaintext port before it opens its secure port.
-        let awaits_secure_port = |instance: &Instance| {
-            instance.secure_address.is_some()
-                && ask(instance, stores, "conf").contains("secureClientPort=-1")
-        };
-        if serving + portless.count() == instances.len()
-            && leaders <= 1
-            && !instances.iter().any(awaits_secure_port)
-        {
+        if serving + portless.count() == instances.len() && leaders <= 1 {
             return Ok(());
         }
 
