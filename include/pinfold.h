@@ -140,8 +140,8 @@
 
 #define PINFOLD_VERSION_MAJOR 0
 #define PINFOLD_VERSION_MINOR 1
-#define PINFOLD_VERSION_PATCH 9
-#define PINFOLD_VERSION "0.1.9"
+#define PINFOLD_VERSION_PATCH 10
+#define PINFOLD_VERSION "0.1.10"
 
 /** Matches any version when passed as a `version` argument. */
 #define PINFOLD_ANY_VERSION (-1)

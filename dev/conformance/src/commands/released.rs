@@ -61,11 +61,11 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("10b8943", "pub fn pinfold_recipes::TaskId::hash<__H: Hasher>(&self, &mut __H)"),
     // `Link` is unchanged. It is defined in a hidden module, and rustdoc resolves it only for the
     // current sources, whose hidden items are included.
-    ("3f4a0d97", "pub use pinfold_server::embedded::Link"),
-    ("3f4a0d97", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
+    ("a50ef20c", "pub use pinfold_server::embedded::Link"),
+    ("a50ef20c", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     // These sealed traits are unchanged too. The one required method of each is hidden.
-    ("3f4a0d97", "pinfold_recipes::Arguments has only the required methods {}"),
-    ("3f4a0d97", "pinfold_recipes::Parameters has only the required methods {}"),
+    ("a50ef20c", "pinfold_recipes::Arguments has only the required methods {}"),
+    ("a50ef20c", "pinfold_recipes::Parameters has only the required methods {}"),
     // The default is still one day. It is a constant, so that an explicit value can be recognized.
     ("4478510d", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
     // pytest supplies the parameters of a fixture.

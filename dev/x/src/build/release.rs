@@ -12,7 +12,7 @@ use tempfile::TempDir;
 /// The released commits, oldest first.
 pub const RELEASES: &[&str] = &[
     "267d2b5", "10b8943", "55977a68", "4478510d", "c7a74b13", "47c6b2b8", "76c5615f", "e6653b07",
-    "2ec950d5", "a585757b", "3f4a0d97",
+    "2ec950d5", "a585757b", "3f4a0d97", "a50ef20c",
 ];
 
 /// The sources of a released commit, extracted into a temporary directory.
