@@ -29,25 +29,18 @@ function dispatch(): void {
 
 /** @internal Logs an error that the application has no other way to receive. */
 export function logError(message: string): void {
-  publish(LOG_LEVEL_VALUES.error, "recipes", message);
+  publish(LOG_LEVEL_VALUES.error, "recipes", message, true);
 }
 
-function publish(level: number, source: string, message: string): void {
-  // Without a listener, only the warnings of recipes arrive here, such as those about dead
-  // letters. Any other record was meant for a listener that has been removed.
-  if (listeners.size === 0 && isShownByDefault(level, source)) {
-    process.emitWarning(message, "PinfoldWarning");
-  }
+function publish(level: number, source: string, message: string, isShownByDefault: boolean): void {
+  // Without a listener, any other record was meant for a listener that has been removed.
+  if (listeners.size === 0 && isShownByDefault) process.emitWarning(message, "PinfoldWarning");
   const record = { level: LOG_LEVEL_NAMES[level] as LogLevel, source, message };
   for (const [listener, maxLevel] of listeners) {
     // Run each listener in its own microtask. If one listener throws, the other listeners still
     // receive the record.
     if (level <= maxLevel) queueMicrotask(() => listener(record));
   }
-}
-
-function isShownByDefault(level: number, source: string): boolean {
-  return level <= LOG_LEVEL_VALUES.warning && (source === "recipes" || source === "glue");
 }
 
 /** @internal Registers a listener for future log records. Returns a function that removes it. */

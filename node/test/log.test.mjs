@@ -104,3 +104,18 @@ test("stalled workers and tasks log a warning", async (t) => {
   await assert.rejects(duplicate, { codeName: "CANCELLED" });
   await worker.stop();
 });
+
+test("a misplaced chroot is the only warning of a client without a listener", async () => {
+  const { ended } = run(`
+    const server = await Server.start();
+    const client = await Client.connect(\`\${server.address}/app,\${server.address}/app\`);
+    const interrupted = new Promise((resolve) => client.once("state", resolve));
+    await server.stop();
+    await interrupted;
+    await client.close();
+  `);
+  const { stderr, status } = await ended;
+  assert.equal(status, 0);
+  assert.equal(stderr.match(/PinfoldWarning/g).length, 1, stderr);
+  assert.match(stderr, /give the chroot once, at the end, as in [\d.:]+,[\d.:]+\/app;/);
+});

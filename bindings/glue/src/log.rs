@@ -14,6 +14,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use pinfold_client::internal::MISPLACED_CHROOT;
 use pinfold_recipes::FAILED_ATTEMPT;
 use pinfold_recipes::internal::JOB_LOG;
 use pinfold_system::internal::{ignore_poison, lock};
@@ -76,16 +77,11 @@ pub struct LogRecord {
     pub source: String,
     /// The message, followed by any fields as `name=value`.
     pub message: String,
-}
-
-impl LogRecord {
-    /// Returns `true` if the record is printed even if the application does not listen to the log.
+    /// Whether the record is printed even if the application does not listen to the log.
     ///
-    /// This applies to warnings of recipes, such as those about dead letters, which no call
-    /// reports. Lost connections are left out, because they show in the state of the session.
-    pub fn is_shown_by_default(&self) -> bool {
-        self.level <= WARNING && matches!(self.source.as_str(), "recipes" | "glue")
-    }
+    /// This applies to the warnings that no call reports, such as those about dead letters or a
+    /// misplaced chroot. Lost connections are left out, because they show in the session's state.
+    pub is_shown_by_default: bool,
 }
 
 /// A buffer of log records that are waiting to be collected by the binding.
@@ -302,16 +298,22 @@ impl Subscriber for Recorder {
     fn event(&self, event: &Event<'_>) {
         let metadata = event.metadata();
         let crate_name = metadata.target().split("::").next().unwrap_or_default();
+        let source = crate_name.trim_start_matches("pinfold").trim_start_matches('_');
+        let level = level_number(*metadata.level());
+        let is_unreported =
+            matches!(source, "recipes" | "glue") || metadata.target() == MISPLACED_CHROOT;
+
         let mut formatter = EventFormatter::default();
         event.record(&mut formatter);
         let record = LogRecord {
-            level: level_number(*metadata.level()),
-            source: crate_name.trim_start_matches("pinfold").trim_start_matches('_').to_owned(),
+            level,
+            source: source.to_owned(),
             message: escape_controls(&(formatter.message + &formatter.fields)),
+            is_shown_by_default: level <= WARNING && is_unreported,
         };
         match LOG.load().as_ref().filter(|log| log.owner.is_here()) {
             Some(log) => log.push(record),
-            None if record.is_shown_by_default() => Log::printing().push(record),
+            None if record.is_shown_by_default => Log::printing().push(record),
             None => {}
         }
     }

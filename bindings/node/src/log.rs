@@ -66,7 +66,7 @@ fn broadcast(log: &Log) {
         let is_enabled =
             |listener: &&Arc<Listener>| record.level <= listener.level.load(Ordering::Relaxed);
         let is_unheard =
-            record.is_shown_by_default() && !listeners.iter().any(|listener| is_enabled(&listener));
+            record.is_shown_by_default && !listeners.iter().any(|listener| is_enabled(&listener));
         let printer = listeners.first().filter(|_| is_unheard);
         for listener in listeners.iter().filter(is_enabled).chain(printer) {
             let mut records = lock(&listener.records);
@@ -89,11 +89,12 @@ impl NativeLog {
         update_level(&lock(&LISTENERS));
     }
 
-    /// Returns the next record as `[level, source, message]`, or null if none is buffered.
+    /// Returns the next record as `[level, source, message, isShownByDefault]`, or null if none is
+    /// buffered.
     #[napi]
-    pub fn next(&self) -> Option<(i32, String, String)> {
+    pub fn next(&self) -> Option<(i32, String, String, bool)> {
         let record = lock(&self.listener.records).pop_front()?;
-        Some((record.level, record.source, record.message))
+        Some((record.level, record.source, record.message, record.is_shown_by_default))
     }
 }
 

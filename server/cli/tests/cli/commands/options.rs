@@ -156,3 +156,19 @@ fn remove_when_empty_deletes_the_znode_of_a_lock_or_election() {
         assert_eq!(text(&run(&server, &["ls", "/jobs"]).stdout), "", "{args:?}");
     }
 }
+
+#[test]
+fn chroot_after_each_address_is_reported_with_its_correct_form() {
+    let server = server();
+    let address = server.address();
+    let mut command = pinfold(&server, &["ls", "/"]);
+    let output = command.env("PINFOLD_HOSTS", format!("{address}/app,{address}/app")).output();
+
+    let output = output.unwrap();
+    let [warning, error] = text(&output.stderr).lines().collect::<Vec<_>>()[..] else {
+        panic!("{output:?}")
+    };
+    let advice = format!("give the chroot once, at the end, as in {address},{address}/app");
+    assert!(warning.contains(&format!("{advice}; that is another tree")), "{warning}");
+    assert!(error.ends_with(&advice), "{error}");
+}
