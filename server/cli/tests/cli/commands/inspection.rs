@@ -133,3 +133,25 @@ fn shell_runs_each_input_line_as_a_command() {
     assert!(stderr.contains("nonsense") && stderr.contains("a quotation mark is missing"));
     assert_eq!(output.status.code(), Some(125), "{stderr}");
 }
+
+#[test]
+fn shell_stores_json_as_it_is_typed_and_reports_other_changed_data() {
+    let server = server();
+    let run = |line: &str| {
+        let mut shell = pinfold(&server, &["shell"]);
+        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+        let mut shell = shell.spawn().unwrap();
+        writeln!(shell.stdin.take().unwrap(), "{line}").unwrap();
+        let output = shell.wait_with_output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        text(&output.stderr).to_owned()
+    };
+
+    assert_eq!(run(r#"create /config {"rate": 5}"#), "");
+    assert_eq!(stdout_of(&server, &["get", "/config"]), r#"{"rate": 5}"#);
+
+    assert!(run(r"set /config ^\d+$").contains("backslashes were removed"));
+    assert_eq!(stdout_of(&server, &["get", "/config"]), "^d+$");
+    assert!(run("create /colour #ff0000").contains("is a comment"));
+    assert!(run(r#"queue submit /jobs {"rate":5}"#).contains("quotation marks"));
+}
