@@ -12,7 +12,7 @@ from pathlib import Path
 
 import django
 import pytest
-from databases import MySql, Postgres
+from databases import MariaDb, MySql, Postgres
 
 import pinfold
 
@@ -72,6 +72,14 @@ def postgres(request):
 def mysql(request: pytest.FixtureRequest) -> MySql:
     request.config.mysql.start()
     return request.config.mysql
+
+
+@pytest.fixture(scope="session")
+def mariadb(request: pytest.FixtureRequest) -> MariaDb:
+    server = MariaDb()
+    request.addfinalizer(server.stop)
+    server.start()
+    return server
 
 
 @pytest.fixture(scope="session")

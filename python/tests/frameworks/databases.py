@@ -48,20 +48,65 @@ class MySql:
 
     def start(self) -> None:
         log = self._directory / "log.err"
-        command = ["mysqld", "--no-defaults", f"--datadir={self._directory / 'data'}"]
-        command += [f"--log-error={log}", "--innodb-flush-method=nosync", "--skip-log-bin"]
-        command += ["--user=root"] if os.geteuid() == 0 else []
-        subprocess.run([*command, "--initialize-insecure"], check=True)
-        command += ["--skip-networking", "--mysqlx=OFF", f"--socket={self.socket}"]
-        self._process = subprocess.Popen(command)
+        options = ["--no-defaults", f"--datadir={self._directory / 'data'}"]
+        options += ["--innodb-flush-method=nosync", "--skip-log-bin"]
+        options += ["--user=root"] if os.geteuid() == 0 else []
+        self._initialize(options)
+
+        log.touch()
+        options += [f"--log-error={log}", "--skip-networking", f"--socket={self.socket}"]
+        self._process = self._serve(options)
         while "ready for connections" not in log.read_text():
             assert self._process.poll() is None, log.read_text()
             time.sleep(0.05)
         with closing(pymysql.connect(unix_socket=str(self.socket), user="root")) as connection:
             connection.query("CREATE DATABASE shop")
 
+    def dump(self, user: str, database: str) -> str:
+        """Returns the statements that restore a database."""
+        # Tablespaces and GTIDs need an administrator. MariaDB ignores the second option.
+        options = ["--no-tablespaces", "--loose-set-gtid-purged=OFF"]
+        return self._run_client("mysqldump", user, *options, database)
+
+    def execute(self, user: str, database: str, statements: str) -> None:
+        self._run_client("mysql", user, database, statements=statements)
+
     def stop(self) -> None:
         if self._process is not None:
             self._process.kill()
             self._process.wait()
         shutil.rmtree(self._directory)
+
+    def _initialize(self, options: list[str]) -> None:
+        subprocess.run(["mysqld", *options, "--initialize-insecure"], check=True)
+
+    def _serve(self, options: list[str]) -> subprocess.Popen[bytes]:
+        return subprocess.Popen(["mysqld", *options, "--mysqlx=OFF"])
+
+    def _run_client(self, program: str, user: str, *arguments: str, statements: str = "") -> str:
+        command = [program, "--no-defaults", f"--socket={self.socket}", f"--user={user}"]
+        return subprocess.check_output([*command, *arguments], input=statements, text=True)
+
+
+class MariaDb(MySql):
+    """A server from the Debian packages that are unpacked in `PINFOLD_MARIADB`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._prefix = Path(os.environ["PINFOLD_MARIADB"])
+        [libraries] = self._prefix.glob("lib/*-linux-gnu")
+        self._variables = os.environ | {"LD_LIBRARY_PATH": str(libraries)}
+
+    def _initialize(self, options: list[str]) -> None:
+        command = [self._prefix / "bin/mariadb-install-db", *options, f"--basedir={self._prefix}"]
+        command += ["--auth-root-authentication-method=normal", "--skip-test-db"]
+        subprocess.run([*command, "--skip-name-resolve"], env=self._variables, check=True)
+
+    def _serve(self, options: list[str]) -> subprocess.Popen[bytes]:
+        command = [self._prefix / "sbin/mariadbd", *options, f"--basedir={self._prefix}"]
+        return subprocess.Popen(command, env=self._variables)
+
+    def _run_client(self, program: str, user: str, *arguments: str, statements: str = "") -> str:
+        name = {"mysql": "mariadb", "mysqldump": "mariadb-dump"}[program]
+        path = str(self._prefix / "bin" / name)
+        return super()._run_client(path, user, *arguments, statements=statements)

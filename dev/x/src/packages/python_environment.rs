@@ -4,7 +4,7 @@ use super::toolchain::PythonAbi;
 use super::{Job, wheel};
 use crate::build::installation::Installation;
 use crate::build::postgres::Postgres;
-use crate::build::{cache, node, third_party, workspace};
+use crate::build::{cache, debian, node, third_party, workspace};
 use crate::step;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,17 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 const PG: &str = "pg@8.23.1";
-const MYSQL: &str = "mysql-server=9.6.0";
+const MYSQL: &str = "mysql=9.6.0";
+
+/// conda-forge has no MariaDB. Debian 13 has renamed one of its libraries.
+const MARIADB: &[&str] = &[
+    "mariadb-server-core",
+    "mariadb-client-core",
+    "mariadb-client",
+    "^libaio1(t64)?$",
+    "libnuma1",
+    "liburing2",
+];
 
 /// A temporary environment with the wheel, on top of a cached one with the libraries.
 pub(super) struct PythonEnvironment {
@@ -80,6 +90,7 @@ impl PythonEnvironment {
         let mut pytest = self.pytest();
         pytest.args(["--confcutdir", "tests/frameworks"]);
         pytest.env("PATH", path).env("NODE_PATH", modules);
+        pytest.env("PINFOLD_MARIADB", debian::unpack("mariadb", MARIADB)?.join("usr"));
         Ok(pytest)
     }
 
