@@ -108,7 +108,8 @@ async fn try_check_permits(client: &Client, path: &str, permits: String) -> Resu
     }
     let stored = String::from_utf8_lossy(&data);
     Err(invalid_argument(format!(
-        "cannot use the semaphore with {permits} leases: it was created with {stored:?}"
+        "cannot use the semaphore with {permits} permits: it was created with {stored:?}; to \
+         change the number, stop all its clients, and then delete its znode"
     ))
     .with_path(path))
 }

@@ -167,7 +167,11 @@ async fn semaphore_never_exceeds_its_permits() {
     let client = fixture.client().await;
     assert!(children(&client, &path).await.is_empty());
     let other = Semaphore::new(client.clone(), &path, 3).acquire(Bytes::new()).await.unwrap_err();
-    assert!(other.message().contains("3 leases: it was created with \"2\""), "{other}");
+    assert!(other.message().contains("3 permits: it was created with \"2\""), "{other}");
+    assert!(other.message().ends_with("delete its znode"), "{other}");
+    client.delete(&path, -1).await.unwrap();
+    let changed = Semaphore::new(client.clone(), &path, 3).acquire(Bytes::new()).await.unwrap();
+    changed.release().await.unwrap();
     let none = Semaphore::new(client, &path, 0).try_acquire(Bytes::new()).await.unwrap_err();
     assert_eq!(none.name(), "INVALID_ARGUMENT");
 }
