@@ -189,3 +189,18 @@ test("eager mode runs only the last call of a batch that replaces a key", async 
   await withEager(app, () => save.submitMany([[1], [2]]))(t);
   assert.deepEqual(seen, [2]);
 });
+
+test("a payload in another encoding fails with the name of that encoding", async (t) => {
+  const app = newApp(t);
+  app.task("echo", (value) => value);
+  await app.worker();
+  const queue = new TaskQueue(await connect(t), app.root);
+  const call = '\ufeff{"args": [1]}';
+  for (const [encoding, reason] of [
+    ["utf8", /byte order mark;/],
+    ["utf16le", /in UTF-16;/],
+  ]) {
+    const id = await queue.submit(Buffer.from(call, encoding), { name: "echo" });
+    await assert.rejects(app.job(id).result(), reason);
+  }
+});

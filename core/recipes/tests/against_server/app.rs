@@ -175,6 +175,8 @@ async fn a_job_that_does_not_fit_fails_unless_another_worker_accepts_it() {
         (r#"{"args": [1], "kwargs": {"y": 2}}"#, r#"pass the argument "y" by position"#),
         (r#"{"args": [1, 18446744073709551617]}"#, "does not fit into 64 bits"),
         ("[[1, 2]]", "the payload must have the form"),
+        ("\u{feff}{\"args\": [1, 2]}", "byte order mark"),
+        ("{\0}\0", "encoded in UTF-16"),
     ] {
         let id = queue.submit_with(payload.into(), TaskOptions::new().name("add")).await.unwrap();
         expect_failure(app.job(ADD, id.as_str()).await.unwrap(), 1, fragment).await;
