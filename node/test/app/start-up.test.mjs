@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { mkdirSync, realpathSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { App } from "../../index.mjs";
@@ -115,4 +115,15 @@ test("a component does not hide the directory of the same name", async (t) => {
   mkdirSync(join(dir, "jobs"));
   writeFileSync(join(dir, "jobs/index.js"), tasks('"index"'));
   assert.equal(await work(t, dir, "", "jobs").get(), "index");
+});
+
+test("a worker that starts in a deleted directory names that directory", async () => {
+  const dir = join(realpathSync(project({})), "release");
+  mkdirSync(dir);
+  const script = 'rmdir "$1" && exec "$0" work tasks.cjs';
+  const worker = spawn("sh", ["-c", script, program, dir], { cwd: dir });
+  let log = "";
+  worker.stderr.on("data", (text) => (log += text));
+  assert.deepEqual(await once(worker, "close"), [125, null]);
+  assert.ok(log.includes(`directory ${dir} has been deleted`), log);
 });

@@ -17,6 +17,7 @@ mod attempt_log;
 mod client_options;
 mod connection;
 mod dev_server;
+mod directory;
 mod interpreter;
 mod launch;
 mod memory;
@@ -64,7 +65,10 @@ async fn work(arguments: &WorkArgs) -> Result<(), Failure> {
     let npm = NpmShell::find();
     let configured_hosts = arguments.session.options()?.hosts;
     let monitor = Monitor::start(arguments.http.as_deref()).await?;
-    let program = interpreter::command_line(arguments).await?;
+    let program = interpreter::command_line(arguments).await.map_err(|failure| match failure {
+        Failure::System(reason) => Failure::System(directory::blame_if_deleted(reason)),
+        other => other,
+    })?;
     let mut signals = Signals::listen(&[Signal::INT, Signal::TERM, Signal::HUP])?;
     let server = arguments.dev.then(|| dev_server::start(&configured_hosts)).transpose();
     let server =
