@@ -1,0 +1,89 @@
+"""Tests that a worker names what it has lost, and why it cannot decode a payload."""
+
+from __future__ import annotations
+
+import shutil
+from contextlib import closing
+
+import pytest
+from supervised import PATIENCE, failure, submitter, supervise
+
+import pinfold
+
+SCHEDULED = """
+import pinfold
+app = pinfold.App("/hazards")
+app.task(name="ping")(lambda: None)
+app.task(name="invoice")(lambda: None).schedule("nightly", cron="0 3 1 1 *")
+app.task(name="sweep")(lambda: None).schedule("weekly", cron="0 4 1 1 *")
+"""
+LOST_SCHEDULE = r'no longer stored.* name="(\w+)"'
+
+ENCODINGS = {
+    "utf-8-sig": "byte order mark",
+    "utf-16": "in UTF-16",
+    "utf-16-le": "in UTF-16",
+    "utf-16-be": "in UTF-16",
+}
+
+
+def test_each_lost_schedule_is_reported_and_not_stored_again(tmp_path):
+    (tmp_path / "tasks.py").write_text(SCHEDULED)
+    with (
+        pinfold.Server() as server,
+        pinfold.Client(server.address) as client,
+        submitter(server.address) as app,
+        supervise(tmp_path, server.address, "-p1") as supervisor,
+    ):
+        [worker] = supervisor.wait_for('ready .* worker="(.*?)"')
+
+        def register_again(count):
+            server.expire_session(client.exists(f"/hazards/workers/{worker}").ephemeral_owner)
+            supervisor.wait_for("registered again", count)
+            app.remote("ping").submit().result(PATIENCE)
+
+        register_again(1)
+        assert supervisor.find(LOST_SCHEDULE) == []
+
+        pinfold.delete_tree(client, "/hazards/schedules/weekly")
+        register_again(2)
+        assert supervisor.wait_for(LOST_SCHEDULE) == ["weekly"]
+
+        # Without its root, the worker registers again in the same session.
+        pinfold.delete_tree(client, "/hazards")
+        assert {*supervisor.wait_for(LOST_SCHEDULE, 3)[1:]} == {"nightly", "weekly"}
+        assert app.schedules() == []
+
+
+def test_deleted_directory_is_named_when_a_child_cannot_be_replaced(hosts, tmp_path):
+    release, current = tmp_path.resolve() / "release-1", tmp_path / "current"
+    release.mkdir()
+    current.symlink_to(release)
+    with submitter(hosts) as app, supervise(current, hosts, "-p1") as supervisor:
+        supervisor.wait_for("ready")
+        shutil.rmtree(release)
+        app.remote("exit_process", max_attempts=1).submit()
+        supervisor.wait_for("cannot replace a process.*the worker's directory .* has been deleted")
+        assert str(release) in supervisor.output
+
+
+def submit_encoded(hosts, app, encoding):
+    with pinfold.Client(hosts) as client:
+        payload = '{"args": []}'.encode(encoding)
+        return app.job(pinfold.TaskQueue(client, app.root).submit(payload, name="pid"))
+
+
+def test_supervised_job_fails_with_the_name_of_its_encoding(hosts, tmp_path):
+    with submitter(hosts) as app, supervise(tmp_path, hosts, "-p1") as supervisor:
+        for encoding, name in ENCODINGS.items():
+            job = submit_encoded(hosts, app, encoding)
+            assert f"{name};" in failure(job)
+            supervisor.wait_for(f"dead letter task={job.id} .*{name};")
+
+
+@pytest.mark.parametrize(("encoding", "name"), ENCODINGS.items())
+def test_job_of_an_in_process_worker_fails_with_the_name_of_its_encoding(hosts, encoding, name):
+    with closing(pinfold.App("/encodings", hosts)) as app:
+        app.task(lambda: None, name="pid")
+        with app.worker():
+            assert f"{name};" in failure(submit_encoded(hosts, app, encoding))
