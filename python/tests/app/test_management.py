@@ -267,3 +267,21 @@ def test_progress_async_returns_the_latest_report(app: pinfold.App) -> None:
             assert eventually(lambda: asyncio.run(job.progress_async())) == {"step": 1}
         finally:
             may_end.set()
+
+
+async def test_every_duration_can_be_a_timedelta(app: pinfold.App) -> None:
+    minute, moment = timedelta(minutes=1), timedelta(milliseconds=10)
+    task = app.task(lambda: pinfold.current_task().wait_cancelled(moment), name="wait")
+    job = task.submit()
+    with pytest.raises(pinfold.CallTimeoutError, match=r"within 0\.01 s"):
+        job.result(timeout=moment)
+
+    worker = app.worker().start()
+    assert job.result(timeout=minute) is await job.result_async(timeout=minute) is False
+    worker.stop(grace=minute)
+
+    assert job.info(minute).state == (await job.status_async(minute)).state == "done"
+    assert list(job.watch_progress(minute)) == []
+    assert app.counts(minute).done == task.counts(minute).done == len(app.jobs(timeout=minute)) == 1
+    assert app.schedules(minute) == []
+    assert job.forget(minute)

@@ -309,14 +309,16 @@ class App(Scheduling):
         return Job(self._connection, self.root, id, signature)
 
     @checks_option_names
-    def work(self, concurrency: int = CONCURRENCY, grace: float = SHUTDOWN_GRACE_SECONDS) -> None:
+    def work(
+        self, concurrency: int = CONCURRENCY, grace: Duration = SHUTDOWN_GRACE_SECONDS
+    ) -> None:
         """Runs the tasks in this process until SIGTERM or SIGINT arrives.
 
         Unlike ``pinfold work``, this method cannot kill a handler that exceeds its time limit, and
         a handler that crashes the interpreter ends all others.
 
         :param concurrency: The number of handlers that run at the same time.
-        :param grace: How long running handlers get to finish after the signal, in seconds.
+        :param grace: How long running handlers get to finish after the signal.
         """
         refuse_during_import("app.work()")
         self.worker(concurrency)._run(grace)

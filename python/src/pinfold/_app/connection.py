@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol, TypeVar
 
+from .._client.duration import Duration, to_seconds
 from .._client.limit import LATE, seconds
 from .._client.table import ClientOptions
 from .._client.waiting import wake_loop_while
@@ -257,9 +258,9 @@ async def call_async(
     raise value
 
 
-def within(call: Call, timeout: float | None) -> TimedCall:
-    """Returns a form of ``call`` whose operations must all end within ``timeout`` seconds."""
-    if (limit := seconds(timeout)) is None:
+def within(call: Call, timeout: Duration | None) -> TimedCall:
+    """Returns a form of ``call`` whose operations must all end within ``timeout``."""
+    if (limit := seconds(to_seconds(timeout))) is None:
         return lambda op: call(op, None)
     deadline = time.monotonic() + limit
     return lambda op: call(op, max(0.0, deadline - time.monotonic()))

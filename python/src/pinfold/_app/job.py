@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Any, Generic, TypeAlias, TypeVar, cast
 
+from .._client.duration import Duration, to_seconds
 from .._client.limit import seconds
 from .._native import Op
 from .._router import recipe_event
@@ -123,7 +124,7 @@ class Job(Generic[R_co]):
         """
         return cast(R_co, self._outcome)
 
-    def result(self, timeout: float | None = None) -> R_co:
+    def result(self, timeout: Duration | None = None) -> R_co:
         """Waits for the job to finish, and returns the task's return value.
 
         Raises :class:`JobFailedError` if the job has failed permanently or was cancelled. After a
@@ -134,28 +135,28 @@ class Job(Generic[R_co]):
         """
         return complete(self._result(self._connection.call_blocking, timeout))
 
-    async def result_async(self, timeout: float | None = None) -> R_co:
+    async def result_async(self, timeout: Duration | None = None) -> R_co:
         """Waits like :meth:`result`. Cancelling the wait does not cancel the job."""
         return await self._result(self._connection.call_async, timeout)
 
-    def status(self, timeout: float | None = None) -> TaskStatus:
+    def status(self, timeout: Duration | None = None) -> TaskStatus:
         """Returns the state of the job, its attempt and the reason for its last failure."""
         return complete(self._status(within(self._connection.call_blocking, timeout)))
 
-    async def status_async(self, timeout: float | None = None) -> TaskStatus:
+    async def status_async(self, timeout: Duration | None = None) -> TaskStatus:
         """Returns the state of the job. See :meth:`status`."""
         return await self._status(within(self._connection.call_async, timeout))
 
-    def progress(self, timeout: float | None = None) -> JsonData:
+    def progress(self, timeout: Duration | None = None) -> JsonData:
         """Returns the latest progress report, or ``None`` if there is none or the job finished."""
         return complete(self._progress(within(self._connection.call_blocking, timeout)))
 
-    async def progress_async(self, timeout: float | None = None) -> JsonData:
+    async def progress_async(self, timeout: Duration | None = None) -> JsonData:
         """Returns the latest progress report. See :meth:`progress`."""
         return await self._progress(within(self._connection.call_async, timeout))
 
     def cancel(
-        self, reason: str = "", timeout: float | None = None, *, workflow: bool = False
+        self, reason: str = "", timeout: Duration | None = None, *, workflow: bool = False
     ) -> bool:
         """Cancels the job and notifies its handler. Returns ``False`` if it had finished.
 
@@ -170,13 +171,13 @@ class Job(Generic[R_co]):
         return complete(self._change(self._connection.call_blocking, timeout, verb, reason))
 
     async def cancel_async(
-        self, reason: str = "", timeout: float | None = None, *, workflow: bool = False
+        self, reason: str = "", timeout: Duration | None = None, *, workflow: bool = False
     ) -> bool:
         """Cancels the job. See :meth:`cancel`."""
         verb = "cancel_workflow" if workflow else "cancel"
         return await self._change(self._connection.call_async, timeout, verb, reason)
 
-    def retry(self, timeout: float | None = None) -> bool:
+    def retry(self, timeout: Duration | None = None) -> bool:
         """Runs a failed or cancelled job again, with the same ID and all of its attempts.
 
         Finished work is not repeated. If the job failed because of other jobs, those are retried,
@@ -190,49 +191,49 @@ class Job(Generic[R_co]):
         """
         return complete(self._change(self._connection.call_blocking, timeout, "retry"))
 
-    async def retry_async(self, timeout: float | None = None) -> bool:
+    async def retry_async(self, timeout: Duration | None = None) -> bool:
         """Runs a failed or cancelled job again. See :meth:`retry`."""
         return await self._change(self._connection.call_async, timeout, "retry")
 
-    def run_now(self, timeout: float | None = None) -> bool:
+    def run_now(self, timeout: Duration | None = None) -> bool:
         """Ends the job's delay or backoff. Returns ``False`` if it has none.
 
         The job still waits for its inputs, its limits and the end of a pause.
         """
         return complete(self._change(self._connection.call_blocking, timeout, "run_now"))
 
-    async def run_now_async(self, timeout: float | None = None) -> bool:
+    async def run_now_async(self, timeout: Duration | None = None) -> bool:
         """Ends the job's delay or backoff. See :meth:`run_now`."""
         return await self._change(self._connection.call_async, timeout, "run_now")
 
-    def forget(self, timeout: float | None = None) -> bool:
+    def forget(self, timeout: Duration | None = None) -> bool:
         """Deletes a finished job and frees its key. Returns ``False`` if the job is unfinished."""
         return complete(self._change(self._connection.call_blocking, timeout, "forget"))
 
-    async def forget_async(self, timeout: float | None = None) -> bool:
+    async def forget_async(self, timeout: Duration | None = None) -> bool:
         """Deletes a finished job. See :meth:`forget`."""
         return await self._change(self._connection.call_async, timeout, "forget")
 
-    def info(self, timeout: float | None = None) -> JobInfo:
+    def info(self, timeout: Duration | None = None) -> JobInfo:
         """Returns the job's task, arguments, state, times, attempts and last failure."""
         return complete(self._info(within(self._connection.call_blocking, timeout)))
 
-    async def info_async(self, timeout: float | None = None) -> JobInfo:
+    async def info_async(self, timeout: Duration | None = None) -> JobInfo:
         """Describes the job. See :meth:`info`."""
         return await self._info(within(self._connection.call_async, timeout))
 
-    def workflow(self, timeout: float | None = None) -> WorkflowCounts:
+    def workflow(self, timeout: Duration | None = None) -> WorkflowCounts:
         """Counts this job and all the jobs that it waits for, directly or not, by state.
 
         This reads each job of the workflow, and does not count those that have been deleted.
         """
         return complete(self._workflow(within(self._connection.call_blocking, timeout)))
 
-    async def workflow_async(self, timeout: float | None = None) -> WorkflowCounts:
+    async def workflow_async(self, timeout: Duration | None = None) -> WorkflowCounts:
         """Counts the jobs of the workflow. See :meth:`workflow`."""
         return await self._workflow(within(self._connection.call_async, timeout))
 
-    def watch_progress(self, timeout: float | None = None) -> Iterator[JsonData]:
+    def watch_progress(self, timeout: Duration | None = None) -> Iterator[JsonData]:
         """Yields the latest progress report and then each new one, until the job has finished.
 
         A report that is replaced before it is read is skipped. ``timeout`` limits the whole loop.
@@ -242,7 +243,7 @@ class Job(Generic[R_co]):
             position = report[0]
             yield report[1]
 
-    async def watch_progress_async(self, timeout: float | None = None) -> AsyncIterator[JsonData]:
+    async def watch_progress_async(self, timeout: Duration | None = None) -> AsyncIterator[JsonData]:
         """Yields progress reports like :meth:`watch_progress`, for ``async for``."""
         call, position = within(self._connection.call_async, timeout), ""
         while report := await self._next_progress(call, position):
@@ -277,7 +278,8 @@ class Job(Generic[R_co]):
             raise NoNodeError(f"job {self.id} in {self._root} is not a job of task {names[0]}")
         self._unchecked_names = ()
 
-    async def _result(self, call: Call, timeout: float | None) -> R_co:
+    async def _result(self, call: Call, timeout: Duration | None) -> R_co:
+        timeout = to_seconds(timeout)
         if (limit := seconds(timeout)) is None:
             refuse_during_import("job.result()")
         wait, read = within(call, limit), within(call, None if limit is None else limit + _OVERTIME)
@@ -364,7 +366,7 @@ class Job(Generic[R_co]):
             raise self._missing()
         return WorkflowCounts(**json.loads(reply[0]))
 
-    async def _change(self, call: Call, timeout: float | None, verb: str, *arguments: str) -> bool:
+    async def _change(self, call: Call, timeout: Duration | None, verb: str, *arguments: str) -> bool:
         """Runs an operation that only applies to jobs in some states. Returns whether it did."""
         timed = within(call, timeout)
         await self._check_task(timed)

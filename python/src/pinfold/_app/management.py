@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any, NamedTuple, get_args
 
+from .._client.duration import Duration
 from .._native import Op
 from .connection import Call, Connection, Endpoint, complete, in_any_session, within
 from .job import check_id
@@ -43,7 +44,7 @@ class Management:
         after: str | None = None,
         limit: int = _PAGE,
         newest_first: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> list[JobInfo]:
         """Returns a page of jobs in the order of submission. Only the last page is short.
 
@@ -68,13 +69,13 @@ class Management:
         after: str | None = None,
         limit: int = _PAGE,
         newest_first: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> list[JobInfo]:
         """Returns a page of jobs. See :meth:`jobs`."""
         query = _query(state, task, after, limit, newest_first)
         return await self._jobs(self._endpoint.call_async, query, timeout)
 
-    def counts(self, timeout: float | None = None) -> JobCounts:
+    def counts(self, timeout: Duration | None = None) -> JobCounts:
         """Returns the number of jobs in each state. This reads the unfinished and failed jobs.
 
         On Apache ZooKeeper, the call also downloads the arguments of the jobs that it examines, and
@@ -82,23 +83,23 @@ class Management:
         """
         return complete(self._counts(self._endpoint.call_blocking, timeout))
 
-    async def counts_async(self, timeout: float | None = None) -> JobCounts:
+    async def counts_async(self, timeout: Duration | None = None) -> JobCounts:
         """Returns the number of jobs in each state. See :meth:`counts`."""
         return await self._counts(self._endpoint.call_async, timeout)
 
-    def pause(self, timeout: float | None = None) -> None:
+    def pause(self, timeout: Duration | None = None) -> None:
         """Stops giving jobs to all workers. Running jobs continue, and new jobs are accepted."""
         complete(self._set_paused(self._endpoint.call_blocking, True, timeout))
 
-    async def pause_async(self, timeout: float | None = None) -> None:
+    async def pause_async(self, timeout: Duration | None = None) -> None:
         """Pauses the application. See :meth:`pause`."""
         await self._set_paused(self._endpoint.call_async, True, timeout)
 
-    def resume(self, timeout: float | None = None) -> None:
+    def resume(self, timeout: Duration | None = None) -> None:
         """Gives jobs to workers again after :meth:`pause`."""
         complete(self._set_paused(self._endpoint.call_blocking, False, timeout))
 
-    async def resume_async(self, timeout: float | None = None) -> None:
+    async def resume_async(self, timeout: Duration | None = None) -> None:
         """Resumes the application. See :meth:`resume`."""
         await self._set_paused(self._endpoint.call_async, False, timeout)
 
@@ -106,17 +107,17 @@ class Management:
     def _endpoint(self) -> Endpoint:
         return self._test_queue or self._connection
 
-    async def _run(self, call: Call, timeout: float | None, verb: str, *arguments: Any) -> Any:
+    async def _run(self, call: Call, timeout: Duration | None, verb: str, *arguments: Any) -> Any:
         return await in_any_session(within(call, timeout), Op.recipe(verb, self.root, *arguments))
 
-    async def _jobs(self, call: Call, query: Query, timeout: float | None) -> list[JobInfo]:
+    async def _jobs(self, call: Call, query: Query, timeout: Duration | None) -> list[JobInfo]:
         return [to_job_info(it) for it in await self._run(call, timeout, "task_queue_jobs", *query)]
 
-    async def _counts(self, call: Call, timeout: float | None) -> JobCounts:
+    async def _counts(self, call: Call, timeout: Duration | None) -> JobCounts:
         [description] = await self._run(call, timeout, "task_queue_job_counts")
         return JobCounts(**json.loads(description))
 
-    async def _set_paused(self, call: Call, is_paused: bool, timeout: float | None) -> None:
+    async def _set_paused(self, call: Call, is_paused: bool, timeout: Duration | None) -> None:
         await self._run(call, timeout, "task_queue_pause" if is_paused else "task_queue_resume")
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
+from .._client.duration import Duration
 from .._native import Templates
 from .connection import Call, complete
 from .management import Management
@@ -29,7 +30,7 @@ class Scheduling(Management):
         name: str,
         task: RemoteTask[..., Any] | str,
         *,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
         **options: Unpack[ScheduleOptions],
     ) -> None:
         """Stores a schedule now, or replaces the one that was added under this name.
@@ -55,33 +56,33 @@ class Scheduling(Management):
         name: str,
         task: RemoteTask[..., Any] | str,
         *,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
         **options: Unpack[ScheduleOptions],
     ) -> None:
         """Stores a schedule. See :meth:`add_schedule`."""
         await self._add_schedule(self._endpoint.call_async, name, task, options, timeout)
 
-    def remove_schedule(self, name: str, timeout: float | None = None) -> bool:
+    def remove_schedule(self, name: str, timeout: Duration | None = None) -> bool:
         """Removes a schedule, and returns whether it existed. Its jobs are not affected.
 
         Raises :class:`InvalidArgumentError` if the schedule is declared with :meth:`Task.schedule`.
         """
         return complete(self._remove_schedule(self._endpoint.call_blocking, name, timeout))
 
-    async def remove_schedule_async(self, name: str, timeout: float | None = None) -> bool:
+    async def remove_schedule_async(self, name: str, timeout: Duration | None = None) -> bool:
         """Removes a schedule. See :meth:`remove_schedule`."""
         return await self._remove_schedule(self._endpoint.call_async, name, timeout)
 
-    def schedules(self, timeout: float | None = None) -> list[ScheduleInfo]:
+    def schedules(self, timeout: Duration | None = None) -> list[ScheduleInfo]:
         """Returns the stored schedules by name, including those that workers have declared."""
         return complete(self._list_schedules(self._endpoint.call_blocking, timeout))
 
-    async def schedules_async(self, timeout: float | None = None) -> list[ScheduleInfo]:
+    async def schedules_async(self, timeout: Duration | None = None) -> list[ScheduleInfo]:
         """Returns the stored schedules. See :meth:`schedules`."""
         return await self._list_schedules(self._endpoint.call_async, timeout)
 
     async def _add_schedule(
-        self, call: Call, name: str, given: object, options: ScheduleOptions, timeout: float | None
+        self, call: Call, name: str, given: object, options: ScheduleOptions, timeout: Duration | None
     ) -> None:
         task = self._task_named(given) if isinstance(given, str) else given
         if not isinstance(task, RemoteTask):
@@ -94,11 +95,11 @@ class Scheduling(Management):
         self._templates.check_undeclared(name)
         await self._run(call, timeout, "schedule_add_undeclared", definition)
 
-    async def _remove_schedule(self, call: Call, name: str, timeout: float | None) -> bool:
+    async def _remove_schedule(self, call: Call, name: str, timeout: Duration | None) -> bool:
         existed: bool = await self._run(call, timeout, "schedule_remove_undeclared", name)
         if not existed:
             self._templates.check_undeclared(name)
         return existed
 
-    async def _list_schedules(self, call: Call, timeout: float | None) -> list[ScheduleInfo]:
+    async def _list_schedules(self, call: Call, timeout: Duration | None) -> list[ScheduleInfo]:
         return [to_schedule_info(it) for it in await self._run(call, timeout, "schedule_describe")]

@@ -21,8 +21,8 @@ R = TypeVar("R")
 class TaskManagement(Generic[R]):
     """The part of a task that manages its jobs, including those that have one of its aliases.
 
-    Each method has a form for asyncio, and raises :class:`CallTimeoutError` after ``timeout``
-    seconds. A call that has changed only some of the jobs can be repeated.
+    Each method has a form for asyncio, and raises :class:`CallTimeoutError` after ``timeout``.
+    A call that has changed only some of the jobs can be repeated.
 
     A call that changes many jobs can miss one that enters the selected state meanwhile. It skips
     the jobs whose ACL does not let the caller read them, although ``purge`` then fails with
@@ -37,19 +37,19 @@ class TaskManagement(Generic[R]):
     def job(self, id: str) -> Job[R]:
         """Returns the job with this ID."""
 
-    def pause(self, timeout: float | None = None) -> None:
+    def pause(self, timeout: Duration | None = None) -> None:
         """Stops giving the task's jobs to workers. Running jobs continue, and new ones wait."""
         complete(self._manage(self._call_blocking, timeout, "pause"))
 
-    async def pause_async(self, timeout: float | None = None) -> None:
+    async def pause_async(self, timeout: Duration | None = None) -> None:
         """Pauses the task. See :meth:`pause`."""
         await self._manage(self._call_async, timeout, "pause")
 
-    def resume(self, timeout: float | None = None) -> None:
+    def resume(self, timeout: Duration | None = None) -> None:
         """Gives the task's jobs to workers again after :meth:`pause`."""
         complete(self._manage(self._call_blocking, timeout, "resume"))
 
-    async def resume_async(self, timeout: float | None = None) -> None:
+    async def resume_async(self, timeout: Duration | None = None) -> None:
         """Resumes the task. See :meth:`resume`."""
         await self._manage(self._call_async, timeout, "resume")
 
@@ -59,7 +59,7 @@ class TaskManagement(Generic[R]):
         *,
         max_starts: int | None = None,
         period: Duration | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> None:
         """Limits the task across all workers, including the jobs that are already waiting.
 
@@ -81,36 +81,36 @@ class TaskManagement(Generic[R]):
         *,
         max_starts: int | None = None,
         period: Duration | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> None:
         """Limits the task. See :meth:`set_limit`."""
         terms = self._limit_terms(max_running, max_starts, period)
         await self._manage(self._call_async, timeout, "limit", *terms)
 
-    def counts(self, timeout: float | None = None) -> JobCounts:
+    def counts(self, timeout: Duration | None = None) -> JobCounts:
         """Returns the number of the task's jobs in each state. This reads all jobs of the App.
 
         The counts are never estimates, and ``workers`` counts all workers.
         """
         return complete(self._counts(self._call_blocking, timeout))
 
-    async def counts_async(self, timeout: float | None = None) -> JobCounts:
+    async def counts_async(self, timeout: Duration | None = None) -> JobCounts:
         """Counts the task's jobs. See :meth:`counts`."""
         return await self._counts(self._call_async, timeout)
 
-    def find(self, key: object, timeout: float | None = None) -> Job[R] | None:
+    def find(self, key: object, timeout: Duration | None = None) -> Job[R] | None:
         """Returns the latest job that was submitted with ``key``, or ``None`` if none is kept.
 
         Like the result of a ``key`` function, the key is converted with :class:`str`.
         """
         return complete(self._find(self._call_blocking, timeout, key))
 
-    async def find_async(self, key: object, timeout: float | None = None) -> Job[R] | None:
+    async def find_async(self, key: object, timeout: Duration | None = None) -> Job[R] | None:
         """Returns the job with a key. See :meth:`find`."""
         return await self._find(self._call_async, timeout, key)
 
     def purge(
-        self, state: JobState, timeout: float | None = None, *, error_type: str | None = None
+        self, state: JobState, timeout: Duration | None = None, *, error_type: str | None = None
     ) -> int:
         """Deletes the task's jobs in ``state``, frees their keys, and returns their number.
 
@@ -126,12 +126,12 @@ class TaskManagement(Generic[R]):
         return complete(self._purge(self._call_blocking, timeout, state, error_type))
 
     async def purge_async(
-        self, state: JobState, timeout: float | None = None, *, error_type: str | None = None
+        self, state: JobState, timeout: Duration | None = None, *, error_type: str | None = None
     ) -> int:
         """Deletes the task's jobs in one state. See :meth:`purge`."""
         return await self._purge(self._call_async, timeout, state, error_type)
 
-    def retry_failed(self, *, error_type: str | None = None, timeout: float | None = None) -> int:
+    def retry_failed(self, *, error_type: str | None = None, timeout: Duration | None = None) -> int:
         """Retries the task's failed jobs like :meth:`Job.retry`, and returns how many it retried.
 
         Cancelled jobs are left out. The jobs are retried together, so a job that needs several of
@@ -142,12 +142,12 @@ class TaskManagement(Generic[R]):
         return complete(self._change(self._call_blocking, timeout, "retry", error_type))
 
     async def retry_failed_async(
-        self, *, error_type: str | None = None, timeout: float | None = None
+        self, *, error_type: str | None = None, timeout: Duration | None = None
     ) -> int:
         """Retries the task's failed jobs. See :meth:`retry_failed`."""
         return await self._change(self._call_async, timeout, "retry", error_type)
 
-    def run_delayed(self, *, error_type: str | None = None, timeout: float | None = None) -> int:
+    def run_delayed(self, *, error_type: str | None = None, timeout: Duration | None = None) -> int:
         """Calls :meth:`Job.run_now` for the task's delayed jobs, and returns their number.
 
         :param error_type: Selects only the jobs whose last attempt failed with this
@@ -156,7 +156,7 @@ class TaskManagement(Generic[R]):
         return complete(self._change(self._call_blocking, timeout, "run_delayed", error_type))
 
     async def run_delayed_async(
-        self, *, error_type: str | None = None, timeout: float | None = None
+        self, *, error_type: str | None = None, timeout: Duration | None = None
     ) -> int:
         """Ends the delays of the task's jobs. See :meth:`run_delayed`."""
         return await self._change(self._call_async, timeout, "run_delayed", error_type)
@@ -169,7 +169,7 @@ class TaskManagement(Generic[R]):
     def _call_async(self) -> Call:
         return self._app._endpoint.call_async
 
-    async def _manage(self, call: Call, timeout: float | None, verb: str, *arguments: Any) -> Any:
+    async def _manage(self, call: Call, timeout: Duration | None, verb: str, *arguments: Any) -> Any:
         operation = f"task_queue_function_{verb}"
         return await self._app._run(call, timeout, operation, list(self._names), *arguments)
 
@@ -184,25 +184,25 @@ class TaskManagement(Generic[R]):
             0 if period is None else to_milliseconds(f"{task}: period", period),
         )
 
-    async def _counts(self, call: Call, timeout: float | None) -> JobCounts:
+    async def _counts(self, call: Call, timeout: Duration | None) -> JobCounts:
         [description] = await self._manage(call, timeout, "counts")
         return JobCounts(**json.loads(description))
 
-    async def _find(self, call: Call, timeout: float | None, key: object) -> Job[R] | None:
+    async def _find(self, call: Call, timeout: Duration | None, key: object) -> Job[R] | None:
         if key is None or key == "":
             raise ValueError(f"task {self.name}: the key must not be {key!r}")
         id = await self._manage(call, timeout, "find", str(key))
         return None if id is None else self.job(id)
 
     async def _purge(
-        self, call: Call, timeout: float | None, state: JobState, error_type: str | None
+        self, call: Call, timeout: Duration | None, state: JobState, error_type: str | None
     ) -> int:
         if state not in (states := get_args(JobState)):
             raise ValueError(f"state is {state!r}, but must be one of {', '.join(states)}")
         return await self._change(call, timeout, "purge", error_type, state)
 
     async def _change(
-        self, call: Call, timeout: float | None, verb: str, error_type: str | None, *leading: str
+        self, call: Call, timeout: Duration | None, verb: str, error_type: str | None, *leading: str
     ) -> int:
         """Runs an operation on many jobs, and returns how many it has changed."""
         if not isinstance(error_type, str | None):

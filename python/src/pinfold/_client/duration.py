@@ -10,9 +10,14 @@ Duration = float | timedelta
 _MAX_SECONDS = timedelta.max.total_seconds()
 
 
+def to_seconds(duration: Duration | None) -> float | None:
+    """Converts a ``timedelta`` to seconds. Any other value is returned unchecked."""
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
 def to_milliseconds(name: str, duration: Duration) -> int:
     """Converts a duration to milliseconds, rounding up. ``name`` identifies it in errors."""
-    seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    seconds = to_seconds(duration)
     if not isinstance(seconds, (int, float)) or isinstance(seconds, bool):
         kind = type(duration).__name__
         raise TypeError(f"{name} must be a number of seconds or a timedelta, not {kind}")

@@ -21,6 +21,7 @@ from .._app.json_form.output import Output, put_at
 from .._app.json_form.signature import Signature, any_call
 from .._app.management import Query
 from .._app.task import Batch, RemoteTask
+from .._client.duration import Duration
 from .._native import MemoryQueue, Op
 from .._recipes.tasks.failure import Declined
 from .._vocabulary import NoNodeError, TaskFailedError
@@ -181,7 +182,7 @@ class _MemoryJob(Job[Any]):
         super().__init__(queue, queue.app.root, id, signature, existed=existed)
         self._errors = queue.errors
 
-    async def _result(self, call: Call, timeout: float | None) -> Any:
+    async def _result(self, call: Call, timeout: Duration | None) -> Any:
         timed = within(call, None)
         return await self._read_result(timed, timed)
 
