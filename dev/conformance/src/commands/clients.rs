@@ -3,6 +3,7 @@
 //! Each client runs a script from `dev/conformance/clients`. The script's output must match the
 //! committed `.expected` file on Pinfold and on Apache ZooKeeper.
 
+mod downgrade;
 mod metrics;
 mod secured;
 mod sequences;
@@ -53,6 +54,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let scripts: Vec<_> = scripts.collect();
     let jars = skip_on_error("TLS and SASL with the Java client", zookeeper::jars());
     let libraries = shared_lock::libraries();
+    let downgrader = skip_on_error("a downgrade by Curator", java("CuratorDowngrade"));
     let (mut failures, mut zookeeper_metrics) = (Vec::new(), None);
     // We test ZooKeeper first, because Pinfold's metrics are compared with ZooKeeper's. With
     // `--accept`, ZooKeeper's output also becomes the expected output for Pinfold.
@@ -78,6 +80,10 @@ pub(crate) fn run(args: Args) -> Result<()> {
             step::record_result(&format!("secured against {server}"), result, &mut failures);
         }
         shared_lock::run_all(server, &libraries, &mut failures);
+        if let Some(launcher) = &downgrader {
+            let result = downgrade::run(server, launcher);
+            step::record_result(&format!("Curator's downgrade on {server}"), result, &mut failures);
+        }
     }
     fail_if_any(&failures)
 }
