@@ -91,3 +91,19 @@ test("an abort after any number of round trips leaves the lock free", async (t) 
     await (await lock.acquire({ timeoutMs: 30_000 })).release();
   }
 });
+
+test("a signal that is first read after the end of its hold has the first reason", async (t) => {
+  const [client, rival] = [await connect(t), await connect(t)];
+  const lock = new Lock(client, `${await room(client)}/lock`);
+  const released = await lock.acquire();
+  await released.release();
+  assert.equal(released.signal.reason.codeName, "CLAIM_LOST");
+  assert.match(await released.lost(), /released/);
+
+  const deleted = await lock.acquire();
+  await rival.delete(deleted.path);
+  while (deleted.isHeld) await client.exists("/");
+  await deleted.release();
+  assert.equal(deleted.signal, deleted.signal);
+  assert.doesNotMatch(await deleted.lost(), /released/);
+});
