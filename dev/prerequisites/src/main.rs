@@ -2,7 +2,7 @@
 
 use pinfold_prerequisites::{PYTHON_VENV, cargo, check, is_ci, root};
 use std::os::unix::process::CommandExt;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 const NODE: &[&str] = &["node", "npm"];
 
@@ -41,7 +41,7 @@ fn tools(words: &[&str]) -> (Vec<&'static str>, Vec<&'static str>) {
     (required, optional)
 }
 
-fn main() -> ExitCode {
+fn main() -> std::io::Result<ExitCode> {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     let words = arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
     let (required, optional) = tools(&Vec::from_iter(words));
@@ -56,17 +56,20 @@ fn main() -> ExitCode {
         }
     }
     if !can_run {
-        return ExitCode::FAILURE;
+        return Ok(ExitCode::FAILURE);
     }
 
-    // Selecting the binary instead of its package enables the features of all default members, so
-    // later builds can reuse every dependency of `dev/x`.
-    let mut cargo = cargo();
-    cargo.args(["run", "--bin", "xtask", "--manifest-path"]).arg(root().join("Cargo.toml"));
-    if cfg!(target_env = "musl") && std::env::var_os("CARGO_BUILD_RUSTFLAGS").is_none() {
-        // rustc builds shared libraries for musl only with this flag.
-        cargo.env("CARGO_BUILD_RUSTFLAGS", "-Ctarget-feature=-crt-static");
+    // Selecting the workspace enables the features of all members, so later builds can reuse every
+    // dependency of `dev/x`. `cargo run` could select only one package.
+    let mut build = cargo();
+    build.args(["build", "--workspace", "--bin", "xtask", "--manifest-path"]);
+    build.arg(root().join("Cargo.toml"));
+    // rustc builds shared libraries for musl only with this flag.
+    let flags = (cfg!(target_env = "musl") && std::env::var_os("CARGO_BUILD_RUSTFLAGS").is_none())
+        .then_some(("CARGO_BUILD_RUSTFLAGS", "-Ctarget-feature=-crt-static"));
+    if build.envs(flags).status()?.success() {
+        let xtask = std::env::current_exe()?.with_file_name("xtask");
+        return Err(Command::new(xtask).args(arguments).envs(flags).exec());
     }
-    eprintln!("error: cannot start cargo: {}", cargo.arg("--").args(arguments).exec());
-    ExitCode::FAILURE
+    Ok(ExitCode::FAILURE)
 }

@@ -3,8 +3,6 @@
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use pinfold_prerequisites::find_on_path;
-
 /// Runs `cargo x` with a `PATH` that has only `programs`, which succeed without doing anything.
 /// Returns whether it started the build, and its messages.
 fn run(subcommand: &str, programs: &[&str], is_ci: bool) -> (bool, String) {
@@ -15,9 +13,10 @@ fn run(subcommand: &str, programs: &[&str], is_ci: bool) -> (bool, String) {
     }
     let mut command = Command::new(env!("CARGO_BIN_EXE_pinfold-prerequisites"));
     command.args(subcommand.split(' ')).env("PATH", dir.path()).env("CI", is_ci.to_string());
-    let output = command.env("CARGO", find_on_path("echo").unwrap()).output().unwrap();
-    let has_built = output.stdout.starts_with(b"run --bin xtask");
-    assert_eq!(has_built, output.status.success());
+    let cargo = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/failing-cargo.sh");
+    let output = command.env("CARGO", cargo).output().unwrap();
+    assert!(!output.status.success());
+    let has_built = output.stdout.starts_with(b"build --workspace --bin xtask");
     (has_built, String::from_utf8(output.stderr).unwrap())
 }
 

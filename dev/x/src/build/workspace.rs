@@ -220,13 +220,14 @@ mod tests {
     }
 
     #[test]
-    fn cargo_test_leaves_out_exactly_the_harnesses() {
-        let mut command = cargo_metadata::MetadataCommand::new();
-        let metadata = command.current_dir(root()).no_deps().exec().unwrap();
-        for package in &metadata.packages {
-            let is_default = metadata.workspace_default_members.contains(&package.id);
-            assert_ne!(is_default, HARNESSES.contains(&package.name.as_str()), "{}", package.name);
-        }
+    fn build_in_the_root_gives_the_program_the_features_of_cargo_install() {
+        let metadata = MetadataCommand::new().current_dir(root()).no_deps().exec().unwrap();
+        let members = metadata.workspace_default_packages();
+        let names: Vec<&str> = members.iter().map(|package| package.name.as_str()).collect();
+        assert!(names.contains(&"pinfold"));
+
+        let different = &features_below("pinfold", &names) ^ &features_below("pinfold", &[]);
+        assert!(different.is_empty(), "the default members change {different:#?}");
     }
 
     #[test]
