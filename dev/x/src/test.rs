@@ -143,7 +143,7 @@ impl Runner<'_> {
         lane.into_iter().filter(is_selected).map(|part| self.run_part(part)).collect()
     }
 
-    /// Runs a part and prints its captured output when it has finished.
+    /// Runs a part, and then prints its captured output if it has failed, or with `CI=true`.
     fn run_part(&self, part: &Part) -> Outcome {
         let (name, started) = (part.name, Instant::now());
         eprintln!("==== {} s: starting {name}: {}", self.seconds(), part.description);
@@ -167,8 +167,9 @@ impl Runner<'_> {
         }
         let output = String::from_utf8_lossy(&fs::read(&log).unwrap_or_default()).into_owned();
         let error = result.err().map(|error| format!("{name}: {error:#}\n")).unwrap_or_default();
+        let shown = if report.failed > 0 || step::is_ci() { output.as_str() } else { "" };
         // A single write keeps the output of the lanes from interleaving.
-        eprint!("==== {} s: finished {name}\n{output}\n{error}", self.seconds());
+        eprint!("==== {} s: finished {name}\n{shown}{error}", self.seconds());
         Outcome { name, report, duration: started.elapsed(), output }
     }
 

@@ -1,4 +1,4 @@
-//! Follows the log of a running part, whose full output is printed only when it has finished.
+//! Follows the log of a running part, whose full output is not printed while it runs.
 
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
