@@ -1,4 +1,4 @@
-"""Tests of host names with glibc's resolver. `cargo x test guides -- names` runs them."""
+"""Tests of host names with glibc's resolver. `cargo x test names` runs them."""
 
 from contextlib import ExitStack
 

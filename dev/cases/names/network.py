@@ -25,7 +25,7 @@ def run(*command: str | Path) -> str:
 def configure(directory: Path) -> None:
     """Creates the silent addresses, and replaces the files of the resolver."""
     if run("ip", "link", "show", "up"):
-        raise RuntimeError("these tests need new namespaces; run `cargo x test guides -- names`")
+        raise RuntimeError("these tests need new namespaces; run `cargo x test names`")
 
     run("ip", "link", "set", "lo", "up")
     run("ip", "link", "add", "near", "type", "veth", "peer", "name", "far")

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 pub(crate) struct Args {
     /// Run only the programs whose name contains one of these texts, such as kazoo
     filters: Vec<String>,
-    /// Skip the test with Kubernetes, and the third-party clients that are not in the cache
+    /// Skip the third-party clients that are not in the cache
     #[arg(long)]
     quick: bool,
 }

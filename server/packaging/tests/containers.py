@@ -1,7 +1,7 @@
 """Runs the services of a Compose file without a container engine.
 
 Each service gets a network namespace, so it has its own host name and ports, and a small disk. The
-tests must run in namespaces of their own, which `cargo x test guides -- operations` creates.
+tests must run in namespaces of their own, which `cargo x test operations` creates.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ def instruction(dockerfile: Path, name: str) -> str:
 
 def create_network(directory: Path) -> None:
     """Creates the hosts, and a bridge through which this process reaches them by name."""
-    assert os.getpid() == 1, "run these tests with `cargo x test guides -- operations`"
+    assert os.getpid() == 1, "run these tests with `cargo x test operations`"
     run("mount", "-t", "tmpfs", "none", "/run")
     # Each host also has the name of a StatefulSet's pod.
     names = [f"10.0.0.{n + 1} {host} pinfold-{n}.pinfold-servers" for n, host in enumerate(HOSTS)]

@@ -18,19 +18,20 @@ const MACHINE_TESTS: &str = "server/packaging/tests/machines";
 const NAME_TESTS: &str = "dev/cases/names";
 const REQUIREMENTS: &[&str] = &[python::PYTEST, "dnspython==2.7.0", "pyyaml==6.0.5"];
 
+/// Runs the tests that `args` names. Without a name, it runs none.
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
-    if args.selects("operations") && can_run("the tests of Compose and the alerts") {
+    let is_named = |name: &str| args.filters.iter().any(|filter| filter == name);
+    if is_named("operations") && can_run("the tests of Compose and the alerts") {
         step::record_result("operations", test_operations(), failures);
     }
-    if args.selects("names") && can_run("the tests of host names") {
+    if is_named("names") && can_run("the tests of host names") {
         step::record_result("names", test_names(), failures);
     }
-    // A quick run omits this test, because the API server is a download of about 200 MB.
-    if args.selects("kubernetes") && !args.quick && can_run("the test with Kubernetes") {
+    if is_named("kubernetes") && can_run("the test with Kubernetes") {
         step::record_result("kubernetes", test_kubernetes(), failures);
     }
-    // This test needs the optimised packages and emulates two machines, so it runs only by name.
-    if args.filters.iter().any(|filter| filter == "machines") {
+    // This test needs the optimised packages and emulates two machines, so no part names it.
+    if is_named("machines") {
         step::record_result("machines", test_machines(), failures);
     }
 }

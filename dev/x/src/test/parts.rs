@@ -93,7 +93,7 @@ const RELEASED: Part =
         .runs("conformance released")
         .options("--quick", "");
 
-/// The parts that use the Kotlin package, which is built in place.
+/// The parts that use the Kotlin package, which is built in place, and those that use namespaces.
 const KOTLIN_LANE: &[Part] = &[
     Part::new("kotlin", "Test the Kotlin package on Pinfold and on Apache ZooKeeper")
         .runs("build kotlin --test")
@@ -104,6 +104,12 @@ const KOTLIN_LANE: &[Part] = &[
     Part::new("guides", "Run the programs from the guides and the migration tables")
         .runs("part guides")
         .options("--quick", ""),
+    // Only the long form has the test with Kubernetes, whose API server is a download of 200 MB.
+    Part::new("operations", "Test the units, the Compose file, the manifests and the alert rules")
+        .runs("part guides operations")
+        .options("", "kubernetes"),
+    Part::new("names", "Test host names with the real resolver and failing name servers")
+        .runs("part guides names"),
 ];
 
 /// The parts that compile the same C programs.
