@@ -1,4 +1,4 @@
-//! The parent znode of a lock queue: its creation, its removal, and a semaphore's number of leases.
+//! The parent znode of a lock queue: its creation, its removal, and a semaphore's permits.
 //!
 //! Deleting an empty parent is safe at any time. The server rejects the delete if a contender has
 //! joined, and a contender that finds the parent missing creates it again. Fencing tokens are
@@ -77,7 +77,7 @@ impl Parent {
     }
 }
 
-/// Verifies that all clients of the semaphore at `path` use `permits` leases. The first client
+/// Verifies that all clients of the semaphore at `path` agree on `permits`. The first client
 /// stores the number.
 pub(crate) async fn check_permits(
     client: &Client,

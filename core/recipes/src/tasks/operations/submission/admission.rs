@@ -53,7 +53,7 @@ impl BacklogReading {
             return Ok(());
         }
         let message = format!(
-            "cannot add {count} to the {waiting} waiting tasks, because max_waiting is \
+            "cannot add {count} to the {waiting} waiting jobs, because max_waiting is \
              {max_waiting}"
         );
         Err(Error::new(ErrorKind::QUEUE_FULL, message).with_path(layout.root()))

@@ -46,7 +46,7 @@ pub(crate) fn check_distinct_keys(batch: &[(Bytes, TaskOptions)]) -> Result<(), 
         let first = *first_use.entry(key).or_insert(index);
         if first != index && batch[first].0 != *payload {
             return Err(invalid_argument(format!(
-                "payloads {} and {} differ, but both have the key {key:?}; give each task its own \
+                "payloads {} and {} differ, but both have the key {key:?}; give each job its own \
                  key",
                 first + 1,
                 index + 1
