@@ -32,7 +32,6 @@ const LAYERS: &[(&str, &[&str])] = &[
         "server/src",
         &[
             "error",
-            "date",
             "environment",
             "statistics",
             "config",
@@ -56,6 +55,11 @@ pub(super) fn violations() -> Result<Vec<String>> {
     let (root, files) = (workspace::root(), workspace::files()?);
     let mut violations = Vec::new();
     for (directory, layers) in LAYERS {
+        for layer in *layers {
+            if !root.join(directory).join(layer).with_extension("rs").is_file() {
+                violations.push(format!("{}: {directory} has no module {layer}", file!()));
+            }
+        }
         let sources = Path::new(directory).ancestors().find(|path| path.ends_with("src"));
         let sources = sources.with_context(|| format!("{directory} is not in a crate"))?;
         let parent = module(Path::new(directory).strip_prefix(sources)?);
