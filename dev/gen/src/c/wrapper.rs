@@ -1,7 +1,7 @@
 //! Generates `pinfold.hpp`, the header-only C++ wrapper.
 //!
 //! The enumerations, records, options and methods come from the API table. The support code that
-//! all operations share is in the `.hpp` templates in `bindings/cpp`.
+//! all operations share is in the templates in `bindings/cpp`.
 
 mod calls;
 mod options;
@@ -14,10 +14,10 @@ use pinfold_glue::api::{API, Default, Enum};
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-const BASE: &str = include_str!("../../../../bindings/cpp/base.hpp");
-const APP: &str = include_str!("../../../../bindings/cpp/app.hpp");
-const CALLS: &str = include_str!("../../../../bindings/cpp/calls.hpp");
-const CLIENT: &str = include_str!("../../../../bindings/cpp/client.hpp");
+const BASE: &str = include_str!("../../../../bindings/cpp/base.hpp.in");
+const APP: &str = include_str!("../../../../bindings/cpp/app.hpp.in");
+const CALLS: &str = include_str!("../../../../bindings/cpp/calls.hpp.in");
+const CLIENT: &str = include_str!("../../../../bindings/cpp/client.hpp.in");
 
 /// The maximum line width, in columns.
 const WIDTH: usize = 100;

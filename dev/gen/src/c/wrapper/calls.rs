@@ -209,8 +209,8 @@ pub(super) fn source() -> String {
         }
         close_handle_class(&mut out, handle);
     }
-    out.push_str(include_str!("../../../../../bindings/cpp/leader.hpp"));
-    out.push_str(include_str!("../../../../../bindings/cpp/partitions.hpp"));
+    out.push_str(include_str!("../../../../../bindings/cpp/leader.hpp.in"));
+    out.push_str(include_str!("../../../../../bindings/cpp/partitions.hpp.in"));
     for (prefix, _) in PATH_RECIPES {
         open_class(&mut out, &format!("{}Calls", pascal(prefix)), summary(prefix), Target::Path);
         for operation in path_operations(prefix) {

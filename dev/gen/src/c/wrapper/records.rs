@@ -7,7 +7,7 @@ use crate::c::{pascal, singular};
 use pinfold_glue::api::{API, FieldType, Kind, RecordType};
 use std::fmt::Write as _;
 
-const RESULTS: &str = include_str!("../../../../../bindings/cpp/results.hpp");
+const RESULTS: &str = include_str!("../../../../../bindings/cpp/results.hpp.in");
 
 /// The event records, which also get a constructor that takes the C event struct.
 const EVENTS: &[&str] = &["watch_event", "recipe_event"];
