@@ -55,11 +55,11 @@ enum Check {
     Shell,
     /// Rewrite stale generated files, and fail if there were any
     Generated,
-    /// Check imports between crates and modules, file names, dependencies and the manual
+    /// Check imports between crates and modules, file names, lock files and the manual
     Tidy,
     /// Run clippy
     Clippy,
-    /// Check the licences and sources of the dependencies, and that they link for macOS
+    /// Check the dependencies' licences, sources and prebuilt programs, and their macOS libraries
     Deny,
     /// Compile the C tests and examples against Apple's headers
     MacosHeaders,

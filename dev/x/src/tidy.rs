@@ -1,11 +1,10 @@
 //! `cargo x check tidy`: enforces the repository's conventions for layout, imports and
-//! dependencies, and checks the links and shell blocks of the Markdown files.
+//! lock files, and checks the links and shell blocks of the Markdown files.
 
 mod directories;
 mod imports;
 mod layers;
 mod lock_files;
-mod prebuilt;
 mod shell_blocks;
 mod sources;
 
@@ -20,7 +19,6 @@ pub(crate) fn check() -> Result<()> {
         layers::violations()?,
         directories::violations()?,
         sources::violations()?,
-        prebuilt::violations()?,
         lock_files::violations()?,
         shell_blocks::violations()?,
     ];
