@@ -22,19 +22,10 @@ const UNFINISHED_MARKERS: &[(&str, &str)] = &[
     ("pytest.mark.x", "fail"),
 ];
 
-/// The only files that may contain `unsafe` code. They handle raw pointers from C, exceptions
-/// thrown by callbacks, forks, allocation, and system calls that have no safe wrapper.
-const UNSAFE_FILES: &[&str] = &[
-    "bindings/c/src/argconv.rs",
-    "bindings/c/src/exceptions.rs",
-    "bindings/glue/src/fork.rs",
-    "core/system/src/allocator.rs",
-    "core/system/src/macos.rs",
-    "core/system/src/posix.rs",
-    "core/system/src/stop_requests.rs",
-    "core/system/src/stop_signals.rs",
-    "dev/process/src/environment.rs",
-];
+/// The crates that must turn off the lint `unsafe_code`, because they export symbols.
+const EXPORTING_CRATES: [&str; 2] = ["bindings/c/", "bindings/uniffi/"];
+/// Their only files with `unsafe` code, which handle raw pointers and the exceptions of callbacks.
+const UNSAFE_FILES: [&str; 2] = ["bindings/c/src/argconv.rs", "bindings/c/src/exceptions.rs"];
 
 pub(super) fn violations() -> Result<Vec<String>> {
     let mut violations = Vec::new();
@@ -57,6 +48,8 @@ fn is_generated(text: &str) -> bool {
 
 fn check_text(path: &str, extension: &str, text: &str, violations: &mut Vec<String>) {
     let generated = is_generated(text);
+    let is_exporting = EXPORTING_CRATES.iter().any(|dir| path.starts_with(dir));
+    let must_be_safe = is_exporting && extension == "rs" && !UNSAFE_FILES.contains(&path);
     for (index, line) in text.lines().enumerate() {
         let location = format!("{path}:{}", index + 1);
         if !generated && line.chars().count() > MAX_COLUMNS {
@@ -73,11 +66,8 @@ fn check_text(path: &str, extension: &str, text: &str, violations: &mut Vec<Stri
                 "{location}: a recipe must create its znodes with Acl::client_default()"
             ));
         }
-        if extension == "rs" && has_unsafe(line) && !UNSAFE_FILES.contains(&path) {
-            violations.push(format!(
-                "{location}: unsafe code is allowed only in {}",
-                UNSAFE_FILES.join(", ")
-            ));
+        if must_be_safe && has_unsafe(line) {
+            violations.push(format!("{location}: unsafe code belongs in one of {UNSAFE_FILES:?}"));
         }
     }
 }
