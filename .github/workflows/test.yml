@@ -53,7 +53,7 @@ jobs:
             /usr/local/cargo/registry
             /var/cache/pinfold
             target
-          key: ${{ matrix.command }}-${{ hashFiles('Cargo.*', '.cargo/*', 'dev/x/src/**', '.github/workflows/test.yml') }}
+          key: ${{ matrix.command }}-${{ hashFiles('Cargo.*', '.cargo/*', 'dev/x/**', '*/**/requirements*.txt', '*/**/package.json', '.github/workflows/test.yml') }}
           restore-keys: ${{ matrix.command }}-
       - name: Install the tools
         run: |

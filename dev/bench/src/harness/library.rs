@@ -9,12 +9,9 @@ use xtask::step;
 
 use super::Harness;
 
-/// The pip requirements for Dramatiq and the fast parser of its Redis client.
-const DRAMATIQ: &[&str] = &["dramatiq[redis]==2.2.1", "hiredis==3.5.0"];
-/// The npm packages for BullMQ.
-const BULLMQ: &[&str] = &["bullmq@6.9.0", "ioredis@6.2.0"];
-/// The npm packages for the last release of Graphile Worker that runs on Node 20.
-const GRAPHILE_WORKER: &[&str] = &["graphile-worker@0.17.3", "pg@8.23.1"];
+const DRAMATIQ: &str = include_str!("../../peers/python/requirements.txt");
+const BULLMQ: &str = include_str!("../../peers/node/bullmq/package.json");
+const GRAPHILE_WORKER: &str = include_str!("../../peers/node/graphile/package.json");
 
 /// A task queue and the way in which its worker runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use pinfold_testkit::ask;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use xtask::build::third_party::{java_program, zookeeper_mt_program};
+use xtask::build::third_party::{KAZOO, java_program, zookeeper_mt_program};
 use xtask::build::{cache, workspace, zookeeper};
 use xtask::step;
 use xtask::step::difference;
@@ -115,7 +115,7 @@ fn script_path(name: &str) -> PathBuf {
 }
 
 fn kazoo(script: &'static str) -> Result<Launcher> {
-    let python = cache::venv("kazoo", &["kazoo==2.11.0"])?;
+    let python = cache::venv("kazoo", KAZOO)?;
     Ok(Box::new(move |address| {
         let mut command = Command::new(&python);
         command.arg(script_path(script)).arg(address);

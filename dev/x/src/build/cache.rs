@@ -57,9 +57,16 @@ pub fn contains(name: &str) -> bool {
     location().is_ok_and(|dir| dir.join(name).join(STAMP).is_file())
 }
 
-/// Returns the interpreter of a cached Python virtual environment with `requirements` installed.
-pub fn venv(name: &str, requirements: &[&str]) -> Result<PathBuf> {
+/// Returns the lines of a requirements file, without its comments and blank lines.
+pub(crate) fn pins(requirements: &str) -> Vec<&str> {
+    requirements.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
+}
+
+/// Returns the interpreter of a cached Python virtual environment. `requirements` is the text of a
+/// requirements file.
+pub fn venv(name: &str, requirements: &str) -> Result<PathBuf> {
     step::require(&["python3"])?;
+    let requirements = &pins(requirements);
     let entry = get_or_create(&format!("venv-{name}"), &environment_key(requirements)?, |dir| {
         eprintln!("creating the Python environment {}", dir.display());
         step::run(Command::new(base_python()?.0).args(["-m", "venv", "--without-pip"]).arg(dir))?;

@@ -14,42 +14,8 @@ use std::sync::OnceLock;
 /// The tools that are needed to install packages from PyPI.
 pub const TOOLS: &[&str] = &[pinfold_prerequisites::PYTHON_VENV];
 
-/// The pip requirement for mypy, which checks the package's types and its stubs.
-pub const MYPY: &str = "mypy==2.5.0";
-/// The pip requirement for pytest.
-pub const PYTEST: &str = "pytest==9.2.0";
-/// The pip requirement for the plugin that limits the duration of each test.
-pub const PYTEST_TIMEOUT: &str = "pytest-timeout==2.4.0";
-
-/// The pip requirement for Hypothesis. Later versions need Python 3.11.
-pub(crate) const HYPOTHESIS: &str = "hypothesis==6.168.5";
-
-/// The pip requirement for Pydantic.
-pub const PYDANTIC: &str = "pydantic==2.14.4";
-/// The pip requirement for the OpenTelemetry SDK and its API.
-pub const OPENTELEMETRY: &str = "opentelemetry-sdk==1.46.2";
-
-/// The pip requirements of the tests. The package itself has no dependencies.
-const TEST_REQUIREMENTS: &[&str] = &[
-    MYPY,
-    "anyio==4.16.0",
-    "freezegun==1.5.5",
-    "gevent==26.9.0",
-    "gunicorn==27.0.1",
-    HYPOTHESIS,
-    OPENTELEMETRY,
-    PYDANTIC,
-    PYTEST,
-    PYTEST_TIMEOUT,
-    "pytest-xdist==3.8.0",
-    // Alpine and many containers have no time zone database.
-    "tzdata==2025.2",
-    "uvloop==0.22.1",
-];
-
-/// The pip requirement for an older gevent, with which the tests of gevent run again. Its events
-/// behave differently across threads. It does not support later versions of Python.
-const OLD_GEVENT: &str = "gevent==25.9.1; python_version < '3.15'";
+const TEST_REQUIREMENTS: &str = include_str!("../../../../python/tests/requirements.txt");
+const OLD_GEVENT: &str = include_str!("../../../../python/tests/requirements-old-gevent.txt");
 
 /// Build the Python package in python/, create the environment target/venv with the package and
 /// pytest, and print the path of its interpreter
@@ -95,7 +61,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
 /// Only the first call in a process builds anything.
 pub fn interpreter() -> Result<PathBuf> {
     static INTERPRETER: OnceLock<Result<PathBuf>> = OnceLock::new();
-    step::once(&INTERPRETER, || install(&workspace::library("pinfold-python")?, "python", &[]))
+    step::once(&INTERPRETER, || install(&workspace::library("pinfold-python")?, "python", ""))
 }
 
 /// Like [`interpreter`], but with the tests' requirements. `target/venv` links to the environment.
@@ -108,13 +74,13 @@ pub fn test_interpreter() -> Result<PathBuf> {
 }
 
 /// Like [`interpreter`], but in an environment of its own, `name`, which has `requirements`.
-pub fn interpreter_with(name: &str, requirements: &[&str]) -> Result<PathBuf> {
+pub fn interpreter_with(name: &str, requirements: &str) -> Result<PathBuf> {
     install(&workspace::library("pinfold-python")?, name, requirements)
 }
 
 /// Like [`interpreter`], but with optimisations. The next development build replaces the module.
 pub fn optimised_interpreter() -> Result<PathBuf> {
-    install(&workspace::release_for_benchmarks()?, "python", &[])
+    install(&workspace::release_for_benchmarks()?, "python", "")
 }
 
 fn package() -> PathBuf {
@@ -125,7 +91,7 @@ fn package() -> PathBuf {
 ///
 /// Returns the interpreter of a cached virtual environment. That environment imports the package
 /// directly from the sources.
-fn install(built: &Path, name: &str, requirements: &[&str]) -> Result<PathBuf> {
+fn install(built: &Path, name: &str, requirements: &str) -> Result<PathBuf> {
     let sources = package().join("src");
     files::copy(
         &built.join(format!("lib_native{DLL_SUFFIX}")),
@@ -181,7 +147,7 @@ fn test(python: &Path, arguments: &[String]) -> Result<()> {
 }
 
 fn test_with_old_gevent(python: &Path) -> Result<()> {
-    let packages = site_packages(&cache::venv("old-gevent", &[OLD_GEVENT])?)?;
+    let packages = site_packages(&cache::venv("old-gevent", OLD_GEVENT)?)?;
     let mut command = pytest(python, &package());
     command.args(["--numprocesses=0", "-k", "gevent"]);
     run_and_count(command.env("PYTHONPATH", packages))
@@ -198,4 +164,22 @@ pub fn run_and_count(pytest: &mut Command) -> Result<()> {
     let (passed, failed) = step::parse_counts(&summary);
     step::count(passed, failed);
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn name(requirement: &str) -> &str {
+        requirement.split(['=', '>']).next().unwrap()
+    }
+
+    #[test]
+    fn extra_for_the_tests_has_every_pinned_package() {
+        let manifest = fs_err::read_to_string(package().join("pyproject.toml")).unwrap();
+        let lines = manifest.lines().skip_while(|line| *line != "test = [").skip(1);
+        let extra = lines.map_while(|line| line.split('"').nth(1)).map(name);
+        let pinned = cache::pins(TEST_REQUIREMENTS).into_iter().map(name);
+        assert_eq!(Vec::from_iter(extra), Vec::from_iter(pinned));
+    }
 }

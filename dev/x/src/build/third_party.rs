@@ -9,10 +9,8 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The pip requirement for kazoo, the Python client for ZooKeeper.
-pub const KAZOO: &str = "kazoo==2.11.0";
-/// The npm package specifier for node-zookeeper-client.
-pub const NODE_ZOOKEEPER_CLIENT: &str = "node-zookeeper-client@1.1.3";
+/// The requirements for kazoo, the Python client for ZooKeeper.
+pub const KAZOO: &str = include_str!("../../../conformance/clients/requirements.txt");
 
 /// Returns the `usr` directory of Debian's build of the ZooKeeper C client, and its shared library.
 fn zookeeper_mt() -> Result<(PathBuf, PathBuf)> {
@@ -54,17 +52,14 @@ pub fn java_program(class: &str, source: &Path) -> Result<Command> {
     Ok(command)
 }
 
-/// Returns a cached `node_modules` directory with `packages`, installed without their scripts.
-pub fn node_modules(name: &str, packages: &[&str]) -> Result<PathBuf> {
+/// Returns a cached `node_modules` directory with the dependencies of `manifest`, which is the text
+/// of a package.json. Their scripts do not run.
+pub fn node_modules(name: &str, manifest: &str) -> Result<PathBuf> {
     step::require(node::TOOLS)?;
-    let entry = cache::get_or_create(name, &packages.join(" "), |dir| {
-        eprintln!("downloading {} from npm", packages.join(", "));
-        // Without a manifest, npm would look for a project in the parent directories.
-        fs_err::write(dir.join("package.json"), "{\"private\":true}\n")?;
-        let mut npm = node::npm(dir)?;
-        step::run(
-            npm.args(["install", "--no-audit", "--no-fund", "--ignore-scripts"]).args(packages),
-        )
+    let entry = cache::get_or_create(name, manifest, |dir| {
+        eprintln!("downloading the npm packages for {name}");
+        fs_err::write(dir.join("package.json"), manifest)?;
+        step::run(node::npm(dir)?.args(["install", "--no-audit", "--no-fund", "--ignore-scripts"]))
     })?;
     Ok(entry.join("node_modules"))
 }

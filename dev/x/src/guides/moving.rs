@@ -4,12 +4,17 @@
 //! Pinfold. Both take the address of a server as their only argument.
 
 use super::{Args, start_server};
-use crate::build::third_party::{self, KAZOO, NODE_ZOOKEEPER_CLIENT};
+use crate::build::third_party::{self, KAZOO};
 use crate::build::{cache, languages::comparison, workspace};
 use crate::step::{self, Steps};
 use anyhow::Result;
 use std::path::Path;
 use std::process::Command;
+
+const BULLMQ: &str = include_str!("../../../../examples/moving/bullmq/package.json");
+const CELERY: &str = include_str!("../../../../examples/moving/requirements-celery.txt");
+const NODE_ZOOKEEPER_CLIENT: &str =
+    include_str!("../../../../examples/moving/node-zookeeper-client/package.json");
 
 /// A third-party library that users migrate from.
 struct Library {
@@ -26,12 +31,12 @@ const LIBRARIES: &[Library] = &[
     Library {
         name: "kazoo",
         cache_entries: &["venv-kazoo"],
-        command: |source| python("kazoo", &[KAZOO], source),
+        command: |source| python("kazoo", KAZOO, source),
     },
     Library {
         name: "node-zookeeper-client",
         cache_entries: &["node-zookeeper-client"],
-        command: |source| node("node-zookeeper-client", &[NODE_ZOOKEEPER_CLIENT], source),
+        command: |source| node("node-zookeeper-client", NODE_ZOOKEEPER_CLIENT, source),
     },
     Library {
         name: "libzookeeper",
@@ -46,12 +51,12 @@ const LIBRARIES: &[Library] = &[
     Library {
         name: "celery",
         cache_entries: &["venv-celery", "redis"],
-        command: |source| python("celery", &["celery[redis]==5.7.0", "redis==8.2.1"], source),
+        command: |source| python("celery", CELERY, source),
     },
     Library {
         name: "bullmq",
         cache_entries: &["bullmq", "redis"],
-        command: |source| node("bullmq", &["bullmq@6.7.12", "ioredis@6.2.0"], source),
+        command: |source| node("bullmq", BULLMQ, source),
     },
 ];
 
@@ -91,15 +96,15 @@ fn check(mut command: Command, library: &str, needs_redis: bool) -> Result<()> {
     step::expect_output(command.arg(server.address()), &expected)
 }
 
-fn python(name: &str, requirements: &[&str], source: &Path) -> Result<Command> {
+fn python(name: &str, requirements: &str, source: &Path) -> Result<Command> {
     let mut command = Command::new(cache::venv(name, requirements)?);
     command.arg(source);
     Ok(command)
 }
 
-/// Returns a command that runs a CommonJS program, which can `require` the given npm packages.
-fn node(name: &str, packages: &[&str], source: &Path) -> Result<Command> {
+/// Returns a command that runs a CommonJS program, which can `require` the packages of `manifest`.
+fn node(name: &str, manifest: &str, source: &Path) -> Result<Command> {
     let mut command = Command::new("node");
-    command.env("NODE_PATH", third_party::node_modules(name, packages)?).arg(source);
+    command.env("NODE_PATH", third_party::node_modules(name, manifest)?).arg(source);
     Ok(command)
 }

@@ -7,14 +7,7 @@ use anyhow::Result;
 use fs_err as fs;
 use std::process::Command;
 
-const PACKAGES: &[&str] = &[
-    "@nestjs/common@12.7.2",
-    "@nestjs/core@12.7.0",
-    "@nestjs/platform-express@12.6.3",
-    "@nestjs/testing@12.6.3",
-    "reflect-metadata@0.2.2",
-    "rxjs@7.8.2",
-];
+const PACKAGES: &str = include_str!("../../../../examples/frameworks/nestjs/package.json");
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     const NAME: &str = "nestjs";

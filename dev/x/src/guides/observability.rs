@@ -7,21 +7,9 @@ use anyhow::Result;
 use fs_err as fs;
 use std::process::Command;
 
-/// The pip requirements of the recipes.
-pub(crate) const REQUIREMENTS: &[&str] = &[
-    python::OPENTELEMETRY,
-    "opentelemetry-exporter-otlp-proto-http==1.46.1",
-    "sentry-sdk==3.1.0",
-    "structlog==26.1.0",
-];
-
-const NODE_PACKAGES: &[&str] = &[
-    "@opentelemetry/api@1.9.1",
-    "@opentelemetry/exporter-trace-otlp-proto@0.223.3",
-    "@opentelemetry/sdk-trace-node@2.12.2",
-    "@sentry/node@11.27.0",
-    "pino@10.4.0",
-];
+pub(crate) const REQUIREMENTS: &str =
+    include_str!("../../../../examples/observability/requirements.txt");
+const NODE_PACKAGES: &str = include_str!("../../../../examples/observability/package.json");
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     const NAME: &str = "observability";
@@ -50,8 +38,7 @@ fn test() -> Result<()> {
     tsc.current_dir(&dir).arg(root.join("node/node_modules/typescript/bin/tsc"));
     step::run(tsc.args(["--strict", "--module", "nodenext", "--skipLibCheck", "checkout.mts"]))?;
 
-    let requirements = [REQUIREMENTS, &[python::PYTEST]].concat();
-    let mut pytest = Command::new(cache::venv("observability-python", &requirements)?);
+    let mut pytest = Command::new(cache::venv("observability-python", REQUIREMENTS)?);
     pytest.current_dir(&dir).env("PYTHONPATH", root.join("python/src"));
     step::run(step::prepend_path(pytest.args(["-m", "pytest", "-q"]), &workspace::debug_dir()?))
 }

@@ -16,7 +16,7 @@ const TESTS: &str = "server/packaging/tests";
 const API_SERVER_TESTS: &str = "server/packaging/tests/test_api_server.py";
 const MACHINE_TESTS: &str = "server/packaging/tests/machines";
 const NAME_TESTS: &str = "dev/cases/names";
-const REQUIREMENTS: &[&str] = &[python::PYTEST, "dnspython==2.7.0", "pyyaml==6.0.5"];
+const REQUIREMENTS: &str = include_str!("../../../../server/packaging/tests/requirements.txt");
 
 /// Runs the tests that `args` names. Without a name, it runs none.
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {

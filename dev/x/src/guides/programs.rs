@@ -230,7 +230,8 @@ fn command(name: &str, server: &ServerProcess) -> Result<Command> {
 fn pytest(name: &str) -> Result<Command> {
     python::interpreter()?;
     node::prepare()?;
-    let mut command = Command::new(cache::venv("pytest", &[python::PYTEST])?);
+    let requirements = include_str!("../../../../examples/guides/requirements.txt");
+    let mut command = Command::new(cache::venv("pytest", requirements)?);
     command.env("PYTHONPATH", workspace::root().join("python/src"));
     // pytest discovers the plugin by itself only if the package is installed.
     command.args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "pinfold.pytest_plugin"]);

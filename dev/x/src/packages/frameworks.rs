@@ -2,7 +2,7 @@
 
 use super::python_environment::PythonEnvironment;
 use super::{Job, Kind, Step, neighbours, node_outbox, spring_boot};
-use crate::build::{node, python, third_party, workspace};
+use crate::build::{node, third_party, workspace};
 use crate::check::FRAMEWORK_SOURCES;
 use crate::{files, step};
 use anyhow::Result;
@@ -25,25 +25,9 @@ pub(super) const STEPS: &[Step] = &[
 /// Django 6 needs a newer Python than the package does.
 const PYTHON: &str = "python=3.12";
 
-const REQUIREMENTS: &[&str] = &[
-    "aiomysql==0.3.2",
-    "aiosqlite==0.22.1",
-    "asyncpg==0.32.0",
-    "django==6.1.4",
-    "django-stubs==6.1.4",
-    "fastapi==0.168.5",
-    "httpx2==2.18.2",
-    "psycopg[binary]==3.3.11",
-    "psycopg2-binary==2.9.13",
-    "pymysql==1.2.4",
-    "sqlalchemy[asyncio]==2.1.10",
-    python::MYPY,
-    python::PYTEST,
-    python::PYTEST_TIMEOUT,
-];
-
-const EXPRESS: &str = "express@5.3.0";
-const FASTIFY: &str = "fastify@5.12.10";
+const REQUIREMENTS: &str = include_str!("../../../../python/tests/frameworks/requirements.txt");
+const EXPRESS: &str = include_str!("../../../../examples/frameworks/express/package.json");
+const FASTIFY: &str = include_str!("../../../../examples/frameworks/fastify/package.json");
 
 /// Installs the wheel beside the frameworks, checks the types, and tests on real databases.
 fn test_python(job: &Job) -> Result<()> {
@@ -69,7 +53,7 @@ fn test_fastify(job: &Job) -> Result<()> {
     let dir = job.dir("fastify")?;
     let package = workspace::root().join("node");
     let modules = job.dir("fastify/node_modules")?;
-    let fastify = third_party::node_modules("fastify", &[FASTIFY])?.join("fastify");
+    let fastify = third_party::node_modules("fastify", FASTIFY)?.join("fastify");
     files::symlink(&fastify, &modules.join("fastify"))?;
     files::symlink(&package, &modules.join("pinfold"))?;
     files::symlink(&package.join("node_modules/@types"), &modules.join("@types"))?;
@@ -90,7 +74,7 @@ fn test_express(job: &Job) -> Result<()> {
     node::prepare()?;
     let dir = job.dir("express")?;
     let modules = job.dir("express/node_modules")?;
-    let express = third_party::node_modules("express", &[EXPRESS])?.join("express");
+    let express = third_party::node_modules("express", EXPRESS)?.join("express");
     files::symlink(&express, &modules.join("express"))?;
     files::symlink(&workspace::root().join("node"), &modules.join("pinfold"))?;
     for source in files::list(&workspace::root().join("examples/frameworks/express"), ".mjs")? {

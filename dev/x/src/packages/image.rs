@@ -49,7 +49,7 @@ mod tests {
     #[test]
     fn dockerfile_uses_the_same_zig_as_the_packages() {
         let dockerfile = super::dockerfile().unwrap();
-        for tool in CROSS_TOOLS {
+        for tool in crate::build::cache::pins(CROSS_TOOLS) {
             assert!(dockerfile.contains(tool), "the Dockerfile does not install {tool}");
         }
     }

@@ -6,16 +6,11 @@ use crate::{files, step};
 use anyhow::Result;
 use std::process::Command;
 
-/// Playwright's wheel has the driver for its HTTP client, so the tests need no browser.
-const REQUIREMENTS: &[&str] =
-    &["playwright==1.66.1", "sentry-sdk==3.1.0", python::PYTEST, python::PYTEST_TIMEOUT];
-
-/// The npm packages, by the name of their directory. dd-trace 6 needs Node 22.
-const NODE_PACKAGES: [(&str, &str); 3] =
-    [("@sentry", "@sentry/node@11.27.0"), ("dd-trace", "dd-trace@5.138.0"), ("tsx", "tsx@4.23.18")];
+const REQUIREMENTS: &str = include_str!("../../../cases/neighbours/requirements.txt");
+const NODE_PACKAGES: &str = include_str!("../../../cases/neighbours/package.json");
 
 /// Only the long form runs the test with pm2.
-const PM2: &str = "pm2@7.0.4";
+const PM2: &str = include_str!("../../../cases/neighbours/pm2/package.json");
 
 /// Runs the tests in `dev/cases/neighbours`. Every library reports only to a mock on loopback.
 pub(super) fn test(job: &Job) -> Result<()> {
@@ -24,8 +19,8 @@ pub(super) fn test(job: &Job) -> Result<()> {
 
     let modules = job.dir("neighbours/node_modules")?;
     files::symlink(&workspace::root().join("node"), &modules.join("pinfold"))?;
-    let installed = third_party::node_modules("neighbours", &NODE_PACKAGES.map(|(_, pin)| pin))?;
-    for (name, _) in NODE_PACKAGES {
+    let installed = third_party::node_modules("neighbours", NODE_PACKAGES)?;
+    for name in ["@sentry", "dd-trace", "tsx"] {
         files::symlink(&installed.join(name), &modules.join(name))?;
     }
 
@@ -35,7 +30,7 @@ pub(super) fn test(job: &Job) -> Result<()> {
     pytest.args(["-m", "pytest", "--quiet", "--basetemp"]).arg(modules.with_file_name("tests"));
     pytest.env_remove("PYTHONDONTWRITEBYTECODE");
     if job.is_long {
-        let pm2 = third_party::node_modules("pm2", &[PM2])?;
+        let pm2 = third_party::node_modules("pm2", PM2)?;
         step::prepend_path(&mut pytest, &pm2.join(".bin"));
     } else {
         pytest.args(["-m", "not long"]);

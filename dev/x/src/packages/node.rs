@@ -35,9 +35,7 @@ pub(super) const REGISTRY_STEPS: &[Step] = &[Step {
     run: test_registry,
 }];
 
-/// The registry and the other package managers. Later versions of Verdaccio need Node 22.
-const REGISTRY_TOOLS: &[&str] =
-    &["@yarnpkg/cli-dist@4.19.0", "bun@1.5.0", "pnpm@12.30.1", "verdaccio@6.8.0"];
+const REGISTRY_TOOLS: &str = include_str!("../../../../node/test/packages/tools/package.json");
 
 /// The contents of the package, apart from the licences, the native module and the program.
 const FILES: &[&str] = &["node/dist", "node/index.mjs", "node/index.d.mts", "node/README.md"];

@@ -9,19 +9,7 @@ use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Version 13 of better-sqlite3 needs Node 22.
-const PACKAGES: &[&str] = &[
-    "pg@8.23.1",
-    "@types/pg@8.23.1",
-    "better-sqlite3@12.11.1",
-    "drizzle-orm@0.45.4",
-    "knex@3.3.0",
-    "kysely@0.28.21",
-    "postgres@4.4.0",
-    "prisma@7.10.1",
-    "@prisma/client@7.10.1",
-    "@prisma/adapter-pg@7.10.1",
-];
+const PACKAGES: &str = include_str!("../../../../node/test/databases/drivers/package.json");
 
 /// The tests of the outbox, relative to the package.
 pub(super) const TESTS: &str = "test/databases/outbox.mjs";

@@ -17,12 +17,12 @@ pub(super) const STEPS: &[Step] = &[
     Step { description: "testing the oldest compilers", kind: Kind::Long, run: compilers::test },
 ];
 
-/// The oldest supported version of a runtime or a library.
+/// The oldest supported version of a runtime, a compiler or a database.
 #[derive(Clone, Copy)]
 struct Minimum {
     /// The first cell of its row in the manual's table.
     name: &'static str,
-    /// The argument that makes pip, npm or micromamba install it.
+    /// The argument that makes micromamba install it.
     package: &'static str,
 }
 
@@ -32,11 +32,6 @@ impl Minimum {
     }
 
     fn version(&self) -> &'static str {
-        self.package.rsplit(['=', '@']).next().unwrap_or_default()
+        self.package.rsplit('=').next().unwrap_or_default()
     }
-}
-
-/// Returns the packages of `minimums`, followed by `others`.
-fn packages(minimums: &[Minimum], others: &[&'static str]) -> Vec<&'static str> {
-    minimums.iter().map(|minimum| minimum.package).chain(others.iter().copied()).collect()
 }

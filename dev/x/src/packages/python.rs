@@ -56,7 +56,8 @@ pub(super) const FREE_THREADED_STEPS: &[Step] = &[
 /// The calls that a type checker must accept or reject.
 const TYPED_USAGE: &str = "python/tests/app/typed_usage.py";
 
-const UV: &str = "uv==0.14.0";
+const MYPY: &str = include_str!("../../requirements/mypy.txt");
+const UV: &str = include_str!("../../requirements/uv.txt");
 
 fn package() -> PathBuf {
     workspace::root().join("python")
@@ -98,7 +99,7 @@ fn test_wheel(job: &Job) -> Result<()> {
 /// Type-checks the application in `examples/app` against the installed package, and runs it.
 fn test_application(dir: &Path, python: &Path) -> Result<()> {
     let sources = ["examples/app/tasks.py", "examples/app/call.py", TYPED_USAGE];
-    let mut mypy = Command::new(cache::venv("mypy", &[python::MYPY])?);
+    let mut mypy = Command::new(cache::venv("mypy", MYPY)?);
     mypy.args(["-m", "mypy", "--strict", "--python-executable"]).arg(python);
     for source in sources.map(Path::new) {
         let name = source.file_name().unwrap_or_default();
@@ -146,7 +147,7 @@ fn test_new_version_in_uv(job: &Job) -> Result<()> {
         files::copy(&workspace::root().join(&file), &dir.join("clone").join(&file))?;
     }
     let manifest = fs::read_to_string(dir.join("clone/Cargo.toml"))?;
-    let uv = cache::venv("uv", &[UV])?.with_file_name("uv");
+    let uv = cache::venv("uv", UV)?.with_file_name("uv");
     let python = PathBuf::from(toolchain::tool("python")?.get_program());
 
     for version in [VERSION, "99.0.0"] {

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-const PG: &str = "pg@8.23.1";
+const PG: &str = include_str!("../../../../python/tests/frameworks/node/package.json");
 const MYSQL: &str = "mysql=9.6.0";
 
 /// conda-forge has no MariaDB. Debian 13 has renamed one of its libraries.
@@ -38,12 +38,13 @@ impl PythonEnvironment {
         job: &Job,
         name: &'static str,
         python: &str,
-        requirements: &[&str],
+        requirements: &str,
     ) -> Result<PythonEnvironment> {
         static WHEEL: OnceLock<Result<()>> = OnceLock::new();
 
         let programs = [python, "pip"];
-        let key = [&programs, requirements].concat().join(" ");
+        let requirements = cache::pins(requirements);
+        let key = [&programs[..], &requirements].concat().join(" ");
         let entry = cache::get_or_create(&format!("conda-{name}"), &key, |dir| {
             let bin = cache::conda_forge(dir, &programs)?.join("bin");
             step::run(pip_install(&bin.join("python")).args(requirements))
@@ -79,7 +80,7 @@ impl PythonEnvironment {
     pub(super) fn framework_tests(&self) -> Result<Command> {
         // The tests of the outbox also run producers and relays in Node.
         node::prepare()?;
-        let modules = third_party::node_modules("pg", &[PG])?;
+        let modules = third_party::node_modules("pg", PG)?;
 
         let postgres = Postgres::newest()?;
         let mysql = Installation::conda_forge("mysql", MYSQL)?;
@@ -100,9 +101,10 @@ impl PythonEnvironment {
         &self,
         command: &mut Command,
         name: &str,
-        requirements: &[&str],
+        requirements: &str,
     ) -> Result<()> {
         let version = step::output(Command::new(&self.interpreter).arg("--version"))?;
+        let requirements = cache::pins(requirements);
         let key = format!("{version}{}", requirements.join(" "));
         let entry = cache::get_or_create(&format!("{}-{name}", self.name), &key, |dir| {
             step::run(pip_install(&self.interpreter).arg("--target").arg(dir).args(requirements))

@@ -63,10 +63,10 @@ pub(super) const MACOS: (u32, u32) = (11, 0);
 
 /// Zig compiles C and links for every target, and cargo-zigbuild makes cargo use it. cargo-zigbuild
 /// has no wheel for musl, so testing a package for this machine must not need these tools.
-pub(super) const CROSS_TOOLS: &[&str] = &["cargo-zigbuild==0.24.0", "ziglang==0.17.0"];
+pub(super) const CROSS_TOOLS: &str = include_str!("../../requirements/cross.txt");
 
 /// The tools that build the Python packages.
-const WHEEL_TOOLS: &[&str] = &["maturin==1.16.0", "wheel==0.48.0"];
+const WHEEL_TOOLS: &str = include_str!("../../requirements/wheels.txt");
 
 /// The crates whose outputs are the [`Artifact`]s.
 pub(crate) const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", PYTHON_MODULE];

@@ -11,7 +11,7 @@ use xtask::build::{cache, capi, python, workspace};
 use xtask::step;
 
 pub(super) fn run_all(address: &str, seeds: u32, failures: &mut Vec<String>) {
-    let kazoo = cache::venv("kazoo", &[KAZOO]);
+    let kazoo = cache::venv("kazoo", KAZOO);
     let Some(interpreter) = skip_on_error("the random sequences", kazoo) else { return };
     let compare = |theirs: &Path, ours: &Path| -> Result<()> {
         let mut command = Command::new(&interpreter);

@@ -41,7 +41,7 @@ pub(super) fn run_all(
 }
 
 fn kazoo() -> Result<Command> {
-    let mut command = Command::new(cache::venv("kazoo", &[KAZOO])?);
+    let mut command = Command::new(cache::venv("kazoo", KAZOO)?);
     command.arg(script_path("kazoo_tls_story.py"));
     Ok(command)
 }

@@ -3,14 +3,11 @@
 use super::Comparison;
 use anyhow::Result;
 use std::process::Command;
-use xtask::build::python::PYDANTIC;
 use xtask::build::{cache, workspace};
 use xtask::step;
 
-const GRIFFE: &str = "griffelib==2.4.1";
-
 pub(super) fn prepare() -> Result<Comparison> {
-    let python = cache::venv("griffe", &[GRIFFE, PYDANTIC])?;
+    let python = cache::venv("griffe", include_str!("requirements.txt"))?;
     Ok(Box::new(move |release| {
         let has_app = release.path("python/src/pinfold/_app").exists();
         let values = has_app.then_some(include_str!("job_values.py"));

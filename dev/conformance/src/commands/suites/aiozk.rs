@@ -6,13 +6,7 @@ use crate::servers::Server;
 use anyhow::Result;
 use std::process::Stdio;
 
-const REQUIREMENTS: &[&str] = &[
-    "aiozk==0.32.0",
-    "pytest==8.4.2",
-    "pytest-asyncio==0.26.0",
-    "pytest-mock==3.15.1",
-    "pytest-timeout==2.4.0",
-];
+const REQUIREMENTS: &str = include_str!("../../../clients/suites/requirements-aiozk.txt");
 
 pub(super) fn start(server: Server, args: &Args) -> Result<Run> {
     let mut command = pytest::command("aiozk-suite", REQUIREMENTS, args)?;

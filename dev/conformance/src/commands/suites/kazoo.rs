@@ -14,20 +14,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use xtask::build::{workspace, zookeeper};
 
-/// The Python packages that kazoo's tests need. The tests create certificates with an API that was
-/// removed in pyOpenSSL 25, so we pin an older version.
-const REQUIREMENTS: &[&str] = &[
-    "kazoo==2.11.0",
-    "pytest==9.2.0",
-    "pytest-timeout==2.4.0",
-    "pyOpenSSL==24.3.0",
-    "cryptography==44.0.3",
-    "pyjks==20.0.0",
-    "gevent==26.9.0",
-    "eventlet==0.41.3",
-    "pure-sasl==0.6.2",
-    "objgraph==3.7.0",
-];
+const REQUIREMENTS: &str = include_str!("../../../clients/suites/requirements-kazoo.txt");
 
 /// The test modules for `--quick`. The other modules use no server, mostly wait, or repeat these
 /// tests with a different event loop.

@@ -16,7 +16,7 @@ pub(super) fn support_dir() -> PathBuf {
 }
 
 /// Returns a pytest command in the virtual environment `venv`. The caller appends the test modules.
-pub(super) fn command(venv: &str, requirements: &[&str], args: &Args) -> Result<Command> {
+pub(super) fn command(venv: &str, requirements: &str, args: &Args) -> Result<Command> {
     let mut command = Command::new(cache::venv(venv, requirements)?);
     command.args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "outcomes"]);
     command.args(["--timeout=180", "--pyargs"]);

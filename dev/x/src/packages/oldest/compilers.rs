@@ -1,6 +1,6 @@
 //! Compiles the C and C++ programs with the oldest supported compilers.
 
-use super::{Minimum, packages};
+use super::Minimum;
 use crate::build::target::{Cpu, OperatingSystem, Target};
 use crate::build::{cache, workspace};
 use crate::packages::Job;
@@ -20,7 +20,7 @@ pub(super) fn test(_: &Job) -> Result<()> {
     if step::skip_without(&["micromamba"], "the oldest compilers") {
         return Ok(());
     }
-    let packages = packages(COMPILERS, &[]);
+    let packages = Vec::from_iter(COMPILERS.iter().map(|compiler| compiler.package));
     let entry = cache::get_or_create("conda-oldest-compilers", &packages.join(" "), |dir| {
         cache::conda_forge(dir, &packages).map(drop)
     })?;

@@ -1,6 +1,6 @@
 //! Tests the Node package with the oldest Node, TypeScript, libraries and PostgreSQL.
 
-use super::{Minimum, packages};
+use super::Minimum;
 use crate::build::installation::Installation;
 use crate::build::postgres::Postgres;
 use crate::build::{node, third_party, workspace};
@@ -18,19 +18,8 @@ const UNSUPPORTED_NODE: &str = "nodejs=18.20";
 
 pub(super) const POSTGRESQL: Minimum = Minimum::new("PostgreSQL", "postgresql=10.6");
 
-pub(super) const LIBRARIES: &[Minimum] = &[
-    Minimum::new("TypeScript", "typescript@5.4.2"),
-    // The package's declarations need a generic `EventEmitter`.
-    Minimum::new("`@types/node`", "@types/node@20.12.0"),
-    // Earlier releases cannot connect on Node 14 or later.
-    Minimum::new("node-postgres", "pg@8.0.3"),
-    Minimum::new("Knex", "knex@2.4.0"),
-    Minimum::new("Kysely", "kysely@0.26.0"),
-    Minimum::new("postgres.js", "postgres@3.3.0"),
-    Minimum::new("OpenTelemetry API for Node", "@opentelemetry/api@1.3.0"),
-];
-
-const TEST_PACKAGES: &[&str] = &["@opentelemetry/sdk-trace-node@2.12.2"];
+pub(super) const LIBRARIES: &str =
+    include_str!("../../../../../node/test/versions/oldest/package.json");
 
 /// The title of the test that depends on how node-postgres treats a time limit.
 const HUNG_CONNECTION_TEST: &str = "a relay replaces a connection that hangs";
@@ -40,7 +29,7 @@ pub(super) fn test(job: &Job) -> Result<()> {
         return Ok(());
     }
     node::prepare()?;
-    let modules = third_party::node_modules("oldest-node", &packages(LIBRARIES, TEST_PACKAGES))?;
+    let modules = third_party::node_modules("oldest-node", LIBRARIES)?;
     let package = copy_package(job, &modules)?;
 
     let mut results =

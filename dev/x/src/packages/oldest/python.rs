@@ -1,7 +1,6 @@
 //! Tests the Python package with the oldest Python and libraries.
 
-use super::{Minimum, packages};
-use crate::build::python;
+use super::Minimum;
 use crate::packages::Job;
 use crate::packages::frameworks;
 use crate::packages::python_environment::PythonEnvironment;
@@ -11,33 +10,17 @@ use std::process::Command;
 
 pub(super) const PYTHON: Minimum = Minimum::new("Python", "python=3.10");
 
-pub(super) const LIBRARIES: &[Minimum] = &[
-    Minimum::new("Django", "django==4.2"),
-    Minimum::new("Pydantic", "pydantic==2.0"),
-    Minimum::new("SQLAlchemy", "sqlalchemy[asyncio]==2.0.0"),
-    // Django refuses earlier releases.
-    Minimum::new("psycopg", "psycopg[binary]==3.1.8"),
-    Minimum::new("psycopg2", "psycopg2-binary==2.9.9"),
-    Minimum::new("asyncpg", "asyncpg==0.29.0"),
-    Minimum::new("PyMySQL", "pymysql==1.1.0"),
-    Minimum::new("aiomysql", "aiomysql==0.2.0"),
-    Minimum::new("aiosqlite", "aiosqlite==0.19.0"),
-    Minimum::new("pytest", "pytest==7.0.0"),
-];
-
+pub(super) const LIBRARIES: &str =
+    include_str!("../../../../../python/tests/oldest/requirements.txt");
 /// The libraries that only the long form uses.
-pub(super) const LONG_LIBRARIES: &[Minimum] = &[
-    Minimum::new("gevent", "gevent==23.9.1"),
-    Minimum::new("OpenTelemetry for Python", "opentelemetry-sdk==1.20.0"),
-    Minimum::new("mypy", "mypy==1.8.0"),
-];
-
-pub(super) const DJANGO_BACKEND: Minimum = Minimum::new("Django's task backend", "django==6.0");
-
+pub(super) const LONG_LIBRARIES: &str =
+    include_str!("../../../../../python/tests/oldest/requirements-long.txt");
+pub(super) const DJANGO_BACKEND: &str =
+    include_str!("../../../../../python/tests/oldest/requirements-django-tasks.txt");
 /// The last long-term release without the task framework.
-const DJANGO_LTS: &str = "django==5.2";
-
-const UNSUPPORTED: &[&str] = &["django==3.2.25", "pydantic==1.10.26", "sqlalchemy==1.4.54"];
+const DJANGO_LTS: &str =
+    include_str!("../../../../../python/tests/oldest/requirements-django-lts.txt");
+const UNSUPPORTED: &str = include_str!("../../../../../python/tests/unsupported/requirements.txt");
 
 /// The tests that need a later release. The manual lists each difference that a user can notice.
 const NEED_LATER_RELEASES: &[&str] = &[
@@ -78,8 +61,7 @@ pub(super) fn test(job: &Job) -> Result<()> {
     if step::skip_without(&["micromamba"], "the tests of Python's minimums") {
         return Ok(());
     }
-    let requirements = packages(LIBRARIES, &[python::PYTEST_TIMEOUT]);
-    let oldest = PythonEnvironment::new(job, "oldest-python", PYTHON.package, &requirements)?;
+    let oldest = PythonEnvironment::new(job, "oldest-python", PYTHON.package, LIBRARIES)?;
 
     let mut unsupported = package_tests(&oldest);
     oldest.replace_libraries(&mut unsupported, "unsupported", UNSUPPORTED)?;
@@ -100,23 +82,22 @@ fn test_short(oldest: &PythonEnvironment) -> Result<()> {
 }
 
 fn test_long(job: &Job, oldest: &PythonEnvironment) -> Result<()> {
-    let libraries = packages(LONG_LIBRARIES, &[python::HYPOTHESIS]);
     let mut integrations = package_tests(oldest);
-    oldest.replace_libraries(&mut integrations, "long", &libraries)?;
+    oldest.replace_libraries(&mut integrations, "long", LONG_LIBRARIES)?;
     let mut mypy = oldest.module("mypy");
-    oldest.replace_libraries(&mut mypy, "long", &libraries)?;
+    oldest.replace_libraries(&mut mypy, "long", LONG_LIBRARIES)?;
     mypy.args(["--strict", "--config-file=", "--cache-dir"]).arg(job.dir("oldest-mypy")?);
 
     // The example for FastAPI needs Python 3.11.
     let mut frameworks = oldest.framework_tests()?;
     frameworks.args(["tests/frameworks", "--ignore", "tests/frameworks/test_fastapi.py"]);
     let mut django_lts = oldest.framework_tests()?;
-    oldest.replace_libraries(&mut django_lts, "django-lts", &[DJANGO_LTS])?;
+    oldest.replace_libraries(&mut django_lts, "django-lts", DJANGO_LTS)?;
 
     // Django 6.0 needs a newer Python.
     let newest = frameworks::newest_python(job)?;
     let mut backend = newest.framework_tests()?;
-    newest.replace_libraries(&mut backend, "django-backend", &[DJANGO_BACKEND.package])?;
+    newest.replace_libraries(&mut backend, "django-backend", DJANGO_BACKEND)?;
     backend.args(["tests/frameworks/test_django.py", "tests/frameworks/test_outbox_django.py"]);
 
     step::combine([
