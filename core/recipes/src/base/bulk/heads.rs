@@ -55,7 +55,7 @@ impl HeadReader {
             (covered, unread) =
                 unread.split_at(unread.partition_point(|index| page.covers(names[*index])));
             for &index in covered {
-                let found = page.children.remove(names[index]).ok_or(NoNode);
+                let found = page.take(names[index]).ok_or(NoNode);
                 let found = found.and_then(|child| child.ok_or(NoAuth));
                 let found = found.map_err(|code| Error::protocol(code).with_path(path(index)));
                 reads.push((index, found));
