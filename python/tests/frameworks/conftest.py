@@ -7,6 +7,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -75,11 +76,13 @@ def mysql(request: pytest.FixtureRequest) -> MySql:
 
 
 @pytest.fixture(scope="session")
-def mariadb(request: pytest.FixtureRequest) -> MariaDb:
+def mariadb() -> Iterator[MariaDb]:
     server = MariaDb()
-    request.addfinalizer(server.stop)
-    server.start()
-    return server
+    try:
+        server.start()
+        yield server
+    finally:
+        server.stop()
 
 
 @pytest.fixture(scope="session")

@@ -243,7 +243,9 @@ class Job(Generic[R_co]):
             position = report[0]
             yield report[1]
 
-    async def watch_progress_async(self, timeout: Duration | None = None) -> AsyncIterator[JsonData]:
+    async def watch_progress_async(
+        self, timeout: Duration | None = None
+    ) -> AsyncIterator[JsonData]:
         """Yields progress reports like :meth:`watch_progress`, for ``async for``."""
         call, position = within(self._connection.call_async, timeout), ""
         while report := await self._next_progress(call, position):
@@ -366,7 +368,9 @@ class Job(Generic[R_co]):
             raise self._missing()
         return WorkflowCounts(**json.loads(reply[0]))
 
-    async def _change(self, call: Call, timeout: Duration | None, verb: str, *arguments: str) -> bool:
+    async def _change(
+        self, call: Call, timeout: Duration | None, verb: str, *arguments: str
+    ) -> bool:
         """Runs an operation that only applies to jobs in some states. Returns whether it did."""
         timed = within(call, timeout)
         await self._check_task(timed)

@@ -82,7 +82,12 @@ class Scheduling(Management):
         return await self._list_schedules(self._endpoint.call_async, timeout)
 
     async def _add_schedule(
-        self, call: Call, name: str, given: object, options: ScheduleOptions, timeout: Duration | None
+        self,
+        call: Call,
+        name: str,
+        given: object,
+        options: ScheduleOptions,
+        timeout: Duration | None,
     ) -> None:
         task = self._task_named(given) if isinstance(given, str) else given
         if not isinstance(task, RemoteTask):

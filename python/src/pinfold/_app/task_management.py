@@ -131,7 +131,9 @@ class TaskManagement(Generic[R]):
         """Deletes the task's jobs in one state. See :meth:`purge`."""
         return await self._purge(self._call_async, timeout, state, error_type)
 
-    def retry_failed(self, *, error_type: str | None = None, timeout: Duration | None = None) -> int:
+    def retry_failed(
+        self, *, error_type: str | None = None, timeout: Duration | None = None
+    ) -> int:
         """Retries the task's failed jobs like :meth:`Job.retry`, and returns how many it retried.
 
         Cancelled jobs are left out. The jobs are retried together, so a job that needs several of
@@ -169,7 +171,9 @@ class TaskManagement(Generic[R]):
     def _call_async(self) -> Call:
         return self._app._endpoint.call_async
 
-    async def _manage(self, call: Call, timeout: Duration | None, verb: str, *arguments: Any) -> Any:
+    async def _manage(
+        self, call: Call, timeout: Duration | None, verb: str, *arguments: Any
+    ) -> Any:
         operation = f"task_queue_function_{verb}"
         return await self._app._run(call, timeout, operation, list(self._names), *arguments)
 
