@@ -6,14 +6,15 @@
 //! master_worker worker HOSTS ROOT ID     run one worker whose tasks are file paths
 //! ```
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
 use pinfold_recipes::{
     Master, MasterEvent, MasterOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions, submit,
 };
 use pinfold_server::Server;
-use std::sync::Arc;
-use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{JoinSet, block_in_place};
 

@@ -31,8 +31,6 @@ mod words;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use pinfold_replication::NodeId;
-
 pub use admin::Admin;
 pub use authentication::{Authentication, Credentials, DigestAlgorithm};
 pub(crate) use ensemble::MYID;
@@ -43,6 +41,7 @@ use listen::{Listen, is_consistent};
 pub(crate) use memory::MemoryLimits;
 pub use metrics::{Audit, Metrics};
 pub use origins::Origins;
+use pinfold_replication::NodeId;
 pub(crate) use resolved::Settings;
 pub(crate) use sasl::DEFAULT_SECTION;
 pub use sasl::Sasl;

@@ -9,6 +9,7 @@ mod receiver;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use input::Input;
 use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -19,7 +20,6 @@ use crate::message::Message;
 use crate::security::authentication;
 use crate::security::tls::{RecordPerFrame, Secured, TlsFailure, TlsServer, starts_handshake};
 use crate::shared::Shared;
-use input::Input;
 
 /// The protocols that a client port accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

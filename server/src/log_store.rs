@@ -18,7 +18,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+pub use adoption::adopt;
+#[cfg(feature = "simulation")]
+pub(crate) use adoption::adopt_in;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+pub(crate) use cluster_info::{ClusterInfo, new_cluster};
+pub(crate) use damage::{classify, missing_log, refusal, start_over};
 use pinfold_replication::{
     EntryKind, HardState, LogEntry, LogStore, Membership, SnapshotMeta, Start, StoreError,
 };
@@ -26,19 +31,14 @@ use pinfold_storage::{
     DataDir, KEPT_SNAPSHOTS, Log, LogOptions, MAX_RECORD_DATA, Record, Register, SnapshotId,
     SnapshotReader, SnapshotStore, SyncMark, Upkeep,
 };
-use tokio::time::Instant;
-
-use crate::environment::{Environment, Fault};
-use crate::statistics::Quantiles;
-pub use adoption::adopt;
-#[cfg(feature = "simulation")]
-pub(crate) use adoption::adopt_in;
-pub(crate) use cluster_info::{ClusterInfo, new_cluster};
-pub(crate) use damage::{classify, missing_log, refusal, start_over};
 pub(crate) use rewrite::SmallFile;
 use scrub::Scrubber;
 pub(crate) use scrub::{Suspect, Suspects};
 use sync_times::SyncTimes;
+use tokio::time::Instant;
+
+use crate::environment::{Environment, Fault};
+use crate::statistics::Quantiles;
 
 /// The name of the register that holds the term, the vote and the membership.
 pub const REGISTER: &str = "consensus";

@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
 use bytes::Bytes;
+pub(crate) use capability::{Capabilities, Capability};
+pub(crate) use frame::{Checkpoint, Forward, Frame, SnapshotOffer};
 use pinfold_proto::{Id, OpCode};
 use pinfold_replication::{NodeId, SnapshotMeta, StoreError};
 use pinfold_state::{Op, Outcome};
@@ -18,8 +20,6 @@ use tokio::time::Instant;
 
 use crate::connection::Connection;
 use crate::connection::request::Ordered;
-pub(crate) use capability::{Capabilities, Capability};
-pub(crate) use frame::{Checkpoint, Forward, Frame, SnapshotOffer};
 
 /// A message in the pipeline's inbox.
 #[derive(Debug)]

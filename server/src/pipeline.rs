@@ -33,11 +33,27 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use apply::AppliedLog;
+use digests::Digests;
+use followers::Followers;
+use formation::Formation;
+use handover::Handover;
+use held::Held;
+use members::Members;
 use pinfold_replication::internal::step_shared;
 use pinfold_replication::{
     Consensus, EntryKind, Error as ConsensusError, NodeId, RaftNode, internal,
 };
 use pinfold_state::{Body, Entry};
+use propose::Proposals;
+use queue::{Owner, RequestQueue};
+use read_index::ReadIndex;
+use renewals::Renewals;
+use session_names::NameSharing;
+use sessions::Sessions;
+use slow_disk::DiskLag;
+pub(crate) use snapshots::{Snapshots, restore};
+use timers::Timers;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, timeout_at};
 
@@ -48,22 +64,6 @@ use crate::message::{Capability, Frame, Message};
 use crate::peers::Transport;
 use crate::shared::Shared;
 use crate::statistics::RepeatedWarning;
-use apply::AppliedLog;
-use digests::Digests;
-use followers::Followers;
-use formation::Formation;
-use handover::Handover;
-use held::Held;
-use members::Members;
-use propose::Proposals;
-use queue::{Owner, RequestQueue};
-use read_index::ReadIndex;
-use renewals::Renewals;
-use session_names::NameSharing;
-use sessions::Sessions;
-use slow_disk::DiskLag;
-pub(crate) use snapshots::{Snapshots, restore};
-use timers::Timers;
 
 /// The state owned by the pipeline thread.
 pub(crate) struct Pipeline {

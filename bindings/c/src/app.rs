@@ -1,5 +1,19 @@
 //! Functions that create an App, define its tasks, run its worker and submit its jobs.
 
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::ffi::c_void;
+use std::mem::MaybeUninit;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nix::sys::signal::SigSet;
+use pinfold_glue::Options;
+use pinfold_glue::app::{self as glue, Handlers, Output, TaskOptions};
+use pinfold_system::internal::{BlockedSignals, lock};
+use serde_json::Value;
+
 use crate::argconv::{
     CAppOptions, CAppOptionsOut, CSubmitOptions, CText, CTexts, UserData, clear, texts,
 };
@@ -16,18 +30,6 @@ use crate::kinds::{
 };
 use crate::latch::{Latch, Opener};
 use crate::registry::{self, HandleType};
-use nix::sys::signal::SigSet;
-use pinfold_glue::Options;
-use pinfold_glue::app::{self as glue, Handlers, Output, TaskOptions};
-use pinfold_system::internal::{BlockedSignals, lock};
-use serde_json::Value;
-use std::cell::Cell;
-use std::collections::BTreeMap;
-use std::ffi::c_void;
-use std::mem::MaybeUninit;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 thread_local! {
     /// The App for which this thread is inside `pinfold_app_work`, or NULL. The thread can still

@@ -7,6 +7,13 @@
 //! The reads are sound because pinfold.h requires pointer arguments to be valid for the duration of
 //! the call. All borrowed data is copied before the call returns.
 
+use std::ffi::{CStr, c_char, c_void};
+use std::mem::MaybeUninit;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use pinfold_glue::{Acl, Argument};
+
 use crate::exceptions::{self, Word};
 use crate::failure::{BAD_ARGUMENTS, Failure, INVALID_ARGUMENT, SYSTEM_ERROR};
 use crate::generated::options::{pinfold_client_options_t, pinfold_submit_options_t};
@@ -15,11 +22,6 @@ use crate::kinds::{
     pinfold_election_options_t, pinfold_member_options_t, pinfold_status_t,
     pinfold_watch_options_t,
 };
-use bytes::Bytes;
-use pinfold_glue::{Acl, Argument};
-use std::ffi::{CStr, c_char, c_void};
-use std::mem::MaybeUninit;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The largest length or count that the protocol can express. A larger one is usually a negative
 /// number that was converted to an unsigned type.

@@ -1,5 +1,16 @@
 //! Calls an App's handlers, and provides the functions that they call.
 
+use std::cell::Cell;
+use std::ffi::c_void;
+use std::ptr::{self, without_provenance_mut};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use nix::sys::signal::SigSet;
+use pinfold_glue::app::{self as glue, AttemptError, Output};
+use pinfold_system::internal::{BlockedSignals, lock};
+use serde_json::{Value, json};
+
 use crate::argconv::{CText, UserData};
 use crate::dispatch::timeout;
 use crate::exceptions;
@@ -7,15 +18,6 @@ use crate::failure::{Failure, OK, TASK_FAILED, guard, guard_or, take_last_error}
 use crate::json::{Access, Json, kind};
 use crate::kinds::{pinfold_attempt_t, pinfold_json_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
-use nix::sys::signal::SigSet;
-use pinfold_glue::app::{self as glue, AttemptError, Output};
-use pinfold_system::internal::{BlockedSignals, lock};
-use serde_json::{Value, json};
-use std::cell::Cell;
-use std::ffi::c_void;
-use std::ptr::{self, without_provenance_mut};
-use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 
 /// The values of `retry_ms` that are not delays. The header defines them as `PINFOLD_RETRY_*`.
 /// None of them is -1, which is `PINFOLD_FOREVER`.

@@ -1,6 +1,13 @@
 //! Wrappers for the application's callbacks. This module also contains the tables in which a client
 //! stores its registered callbacks.
 
+use std::ffi::c_void;
+use std::ptr::{null, without_provenance};
+use std::sync::Arc;
+
+use pinfold_glue::{AttemptDetails, Error, ForkWarning, RecipeEvent, Value, WatchEvent, WatcherId};
+use rustc_hash::FxHashMap;
+
 use crate::argconv::UserData;
 use crate::exceptions::{Word, word};
 use crate::failure::{CLOSED, Failure, OK, SESSION_EXPIRED, c_string};
@@ -11,11 +18,6 @@ use crate::kinds::{
     pinfold_watcher_t,
 };
 use crate::latch::{Latch, Opener};
-use pinfold_glue::{AttemptDetails, Error, ForkWarning, RecipeEvent, Value, WatchEvent, WatcherId};
-use rustc_hash::FxHashMap;
-use std::ffi::c_void;
-use std::ptr::{null, without_provenance};
-use std::sync::Arc;
 
 /// The callback that receives the reply to an asynchronous operation.
 pub(crate) struct Completion {

@@ -1,5 +1,12 @@
 //! Functions that open, inspect, poll and close a client.
 
+use std::ffi::c_int;
+use std::mem::MaybeUninit;
+use std::sync::Arc;
+
+use pinfold_glue as glue;
+use pinfold_system::internal::BlockedSignals;
+
 use crate::argconv::{CClientOptions, CClientOptionsOut};
 use crate::callbacks::StateListener;
 use crate::dispatch::{Client, flush_batches};
@@ -7,11 +14,6 @@ use crate::failure::{Failure, catch_panic, guard};
 use crate::generated::options::pinfold_client_options_t;
 use crate::kinds::{CALLBACKS_POLL, CALLBACKS_THREAD, pinfold_client_t, pinfold_status_t};
 use crate::registry;
-use pinfold_glue as glue;
-use pinfold_system::internal::BlockedSignals;
-use std::ffi::c_int;
-use std::mem::MaybeUninit;
-use std::sync::Arc;
 
 /// Initializes `options` with the default values. Pass `sizeof(pinfold_client_options_t)` as
 /// `size`, so that the library knows which fields the caller's header has.

@@ -1,5 +1,10 @@
 //! Functions that run a leader's work on the calling thread, in one term after another.
 
+use std::ffi::c_void;
+use std::sync::Arc;
+
+use pinfold_glue::{self as glue, Op, Value};
+
 use crate::argconv::{CElectionOptions, CText, SizeLimit};
 use crate::dispatch::{Client, flush_batches, query_client, timeout};
 use crate::failure::{Failure, TIMEOUT, WOULD_DEADLOCK, guard, guard_or};
@@ -7,9 +12,6 @@ use crate::kinds::{pinfold_client_t, pinfold_lead_fn, pinfold_status_t, pinfold_
 use crate::registry;
 use crate::run_stop::Stop;
 use crate::term::{Ending, Term, op};
-use pinfold_glue::{self as glue, Op, Value};
-use std::ffi::c_void;
-use std::sync::Arc;
 
 /// Joins the election at `path`, and calls `lead` on this thread each time that the process is
 /// elected. `user_data` is its first argument. `options` may be NULL.

@@ -6,10 +6,11 @@
 //! The assembly only exists for Linux on x86-64 and aarch64. Elsewhere, an exception that escapes
 //! from a callback terminates the process, like any other uncaught exception.
 
-use crate::failure::{Failure, INVALID_CALLBACK};
-use crate::thread_state::thread_state;
 use std::ffi::c_void;
 use std::ptr;
+
+use crate::failure::{Failure, INVALID_CALLBACK};
+use crate::thread_state::thread_state;
 
 /// A callback argument. Every argument is a pointer or an integer, so it fits in one register.
 pub(crate) type Word = *const c_void;
@@ -63,9 +64,10 @@ pub(crate) fn call_closure(mut body: &mut dyn FnMut()) -> Result<(), Failure> {
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod guarded {
-    use super::Word;
     use std::arch::global_asm;
     use std::ffi::{c_int, c_void};
+
+    use super::Word;
 
     // `pinfold_guarded` calls its first argument with the remaining four arguments and returns 0.
     // If the callback throws, unwinding resumes at `pinfold_caught`, which disposes of the

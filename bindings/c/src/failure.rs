@@ -3,20 +3,21 @@
 //! Every entry point converts panics into status codes, and records its error in a thread-local so
 //! that the caller can retrieve the details afterwards.
 
-use crate::kinds::pinfold_status_t;
-use crate::thread_state::thread_state;
-use pinfold_glue::Error;
-use pinfold_glue::api::API;
 use std::ffi::{CStr, CString, c_char};
 use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
+
+use pinfold_glue::Error;
+use pinfold_glue::api::API;
 
 pub(crate) use crate::generated::status::{
     BAD_ARGUMENTS, CLOSED, CONNECTION_LOSS, FORKED, INVALID_ARGUMENT, INVALID_CALLBACK,
     INVALID_HANDLE, INVALID_STATE, PANIC, SESSION_EXPIRED, SYSTEM_ERROR, TASK_FAILED, TIMEOUT,
     WOULD_DEADLOCK,
 };
+use crate::kinds::pinfold_status_t;
+use crate::thread_state::thread_state;
 
 /// The status of a successful call.
 pub(crate) const OK: pinfold_status_t = 0;
@@ -202,10 +203,11 @@ fn name(status: pinfold_status_t) -> &'static CStr {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::argconv::UserData;
     use std::ffi::c_void;
     use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+    use crate::argconv::UserData;
 
     static RELEASED: AtomicUsize = AtomicUsize::new(0);
 

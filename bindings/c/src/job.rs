@@ -1,5 +1,12 @@
 //! Functions that wait for, describe and cancel a job of an App.
 
+use std::ffi::c_char;
+use std::mem::MaybeUninit;
+use std::time::Duration;
+
+use pinfold_glue::app as glue;
+use serde_json::{Value, json};
+
 use crate::argconv::clear;
 use crate::attempt;
 use crate::dispatch::{block_on, timeout};
@@ -8,11 +15,6 @@ use crate::job_handle::Job;
 use crate::json::Json;
 use crate::kinds::{pinfold_job_t, pinfold_json_t, pinfold_status_t};
 use crate::registry;
-use pinfold_glue::app as glue;
-use serde_json::{Value, json};
-use std::ffi::c_char;
-use std::mem::MaybeUninit;
-use std::time::Duration;
 
 fn find(job: *const pinfold_job_t) -> Result<glue::Job<Value>, Failure> {
     Ok(registry::get::<Job>(job)?.job.clone())

@@ -1,12 +1,14 @@
 //! The handle of a job, which Apps create and JSON documents refer to.
 
+use std::ffi::CString;
+use std::sync::Arc;
+
+use pinfold_glue::app as glue;
+use serde_json::Value;
+
 use crate::failure::c_string;
 use crate::kinds::pinfold_job_t;
 use crate::registry::{self, HandleType};
-use pinfold_glue::app as glue;
-use serde_json::Value;
-use std::ffi::CString;
-use std::sync::Arc;
 
 /// The state behind a `pinfold_job_t` handle.
 pub(crate) struct Job {

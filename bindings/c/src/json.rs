@@ -3,20 +3,22 @@
 //!
 //! Locations in a document are addressed with JSON pointers (RFC 6901).
 
-use crate::argconv::{CBytes, CText, SizeLimit};
-use crate::failure::{Failure, catch_panic, guard, guard_or};
-use crate::job_handle::Job;
-use crate::kinds::{pinfold_job_t, pinfold_json_t, pinfold_status_t};
-use crate::registry::{self, HandleType};
-use pinfold_glue::app::{self, Binary, Output};
-use pinfold_system::internal::lock;
-use rustc_hash::FxHashMap;
-use serde_json::{Map, Number, Value, json};
 use std::collections::BTreeMap;
 use std::ffi::c_char;
 use std::mem::MaybeUninit;
 use std::ptr;
 use std::sync::{Arc, Mutex, MutexGuard};
+
+use pinfold_glue::app::{self, Binary, Output};
+use pinfold_system::internal::lock;
+use rustc_hash::FxHashMap;
+use serde_json::{Map, Number, Value, json};
+
+use crate::argconv::{CBytes, CText, SizeLimit};
+use crate::failure::{Failure, catch_panic, guard, guard_or};
+use crate::job_handle::Job;
+use crate::kinds::{pinfold_job_t, pinfold_json_t, pinfold_status_t};
+use crate::registry::{self, HandleType};
 
 /// The maximum depth of a JSON pointer, which matches the parser's limit. Values are encoded and
 /// dropped recursively, so unlimited nesting could overflow the stack.

@@ -1,9 +1,11 @@
 //! The handle, callback, event and option types that are exported to C.
 
-use crate::generated::options::pinfold_client_options_t;
-use pinfold_glue::Stat;
 use std::ffi::{c_char, c_void};
 use std::ptr;
+
+use pinfold_glue::Stat;
+
+use crate::generated::options::pinfold_client_options_t;
 
 /// The status of a call. 0 means success, and a negative value is an error code. An error code is
 /// usually a `PINFOLD_ERR_*` value, but a newer server can return codes that this library does not

@@ -1,12 +1,14 @@
 //! Forwards the process's log records to a callback of the application.
 
+use std::ffi::c_void;
+
+use pinfold_glue::{Log, LogRecord};
+use pinfold_system::internal::BlockedSignals;
+
 use crate::argconv::UserData;
 use crate::exceptions::{Word, word};
 use crate::failure::{Failure, SYSTEM_ERROR, c_string, guard, set_has_log_listener};
 use crate::kinds::{pinfold_destroy_fn, pinfold_log_fn, pinfold_status_t};
-use pinfold_glue::{Log, LogRecord};
-use pinfold_system::internal::BlockedSignals;
-use std::ffi::c_void;
 
 /// Sets the callback that receives the log records of all clients, recipes and embedded servers in
 /// this process. The callback replaces any previous one, and passing NULL removes it.

@@ -1,13 +1,15 @@
 //! Functions that build a multi, which is a list of operations that the server applies atomically.
 
+use std::sync::{Arc, Mutex};
+
+use pinfold_glue::MultiOp;
+use pinfold_glue::enumeration::create_mode;
+use pinfold_system::internal::lock;
+
 use crate::argconv::{CAcls, CBytes, CText, SizeLimit};
 use crate::failure::{Failure, catch_panic, guard, set_last_error};
 use crate::kinds::{pinfold_multi_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
-use pinfold_glue::MultiOp;
-use pinfold_glue::enumeration::create_mode;
-use pinfold_system::internal::lock;
-use std::sync::{Arc, Mutex};
 
 /// The state behind a `pinfold_multi_t` handle, which holds the operations added so far.
 #[derive(Default)]

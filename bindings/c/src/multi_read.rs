@@ -1,13 +1,15 @@
 //! Functions that build a multi read, which sends several reads in one request. Each read succeeds
 //! or fails independently.
 
+use std::sync::{Arc, Mutex};
+
+use pinfold_glue::ReadOp;
+use pinfold_system::internal::lock;
+
 use crate::argconv::CText;
 use crate::failure::{Failure, catch_panic, guard, set_last_error};
 use crate::kinds::{pinfold_multi_read_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
-use pinfold_glue::ReadOp;
-use pinfold_system::internal::lock;
-use std::sync::{Arc, Mutex};
 
 /// The state behind a `pinfold_multi_read_t` handle, which holds the reads added so far.
 #[derive(Default)]

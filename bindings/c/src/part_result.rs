@@ -1,10 +1,12 @@
 //! Converts the results of a multi or a multi read into C-compatible types.
 
-use crate::failure::{Failure, c_string};
-use crate::kinds::pinfold_stat_t;
+use std::ffi::CString;
+
 use bytes::Bytes;
 use pinfold_glue::{Error, MultiResult, ReadResult};
-use std::ffi::CString;
+
+use crate::failure::{Failure, c_string};
+use crate::kinds::pinfold_stat_t;
 
 /// The result of one operation of a multi or a multi read.
 #[derive(Default)]

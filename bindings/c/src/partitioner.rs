@@ -1,5 +1,13 @@
 //! Functions that run the work for each item of a partitioner on a thread of its own.
 
+use std::ffi::{CStr, c_void};
+use std::ptr::without_provenance_mut;
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, Scope, ScopedJoinHandle};
+
+use pinfold_glue::app::STOP_CHECK_INTERVAL;
+use pinfold_glue::{self as glue, Field, Op, Record, Value};
+
 use crate::argconv::{CMemberOptions, CText, CTexts, UserData};
 use crate::dispatch::{Client, flush_batches};
 use crate::failure::{Failure, SYSTEM_ERROR, WOULD_DEADLOCK, c_string, catch_panic, guard};
@@ -8,12 +16,6 @@ use crate::latch::{Latch, Opener};
 use crate::registry;
 use crate::run_stop::Stop;
 use crate::term::{Term, op};
-use pinfold_glue::app::STOP_CHECK_INTERVAL;
-use pinfold_glue::{self as glue, Field, Op, Record, Value};
-use std::ffi::{CStr, c_void};
-use std::ptr::without_provenance_mut;
-use std::sync::{Arc, OnceLock};
-use std::thread::{self, Scope, ScopedJoinHandle};
 
 /// Joins the group at `path` as `id`, and calls `work` once for each ownership of one of `items`.
 /// Blocks until the run is stopped or fails. `user_data` is the first argument of `work`. `options`

@@ -7,15 +7,17 @@
 //! A forked child process gets its own table. The child cannot use the parent's table, because
 //! another thread may have held that table's lock during the fork.
 
-use crate::failure::{FORKED, Failure, INVALID_HANDLE};
-use once_cell::race::OnceBox;
-use pinfold_glue::Owner;
-use pinfold_system::internal::ignore_poison;
-use rustc_hash::FxHashMap;
 use std::any::Any;
 use std::ptr::without_provenance_mut;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
+
+use once_cell::race::OnceBox;
+use pinfold_glue::Owner;
+use pinfold_system::internal::ignore_poison;
+use rustc_hash::FxHashMap;
+
+use crate::failure::{FORKED, Failure, INVALID_HANDLE};
 
 /// An object of any [`HandleType`] type.
 type Object = Arc<dyn Any + Send + Sync>;

@@ -3,6 +3,15 @@
 //! All operations share one opaque type that is read through accessors, so adding an operation or a
 //! field never changes the ABI. An accessor returns an empty value if the reply lacks its field.
 
+use std::ffi::{CString, c_char};
+use std::mem::MaybeUninit;
+use std::ptr::{self, without_provenance};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use pinfold_glue::enumeration::value_of;
+use pinfold_glue::{Acl, ClientInfo, Field, Record, Value};
+
 use crate::argconv::CText;
 use crate::failure::{Failure, INVALID_HANDLE, OK, c_string, catch_panic, guard, set_last_error};
 use crate::kinds::{
@@ -11,13 +20,6 @@ use crate::kinds::{
 use crate::part_result::PartResult;
 use crate::registry::{self, HandleType};
 use crate::thread_state::thread_state;
-use bytes::Bytes;
-use pinfold_glue::enumeration::value_of;
-use pinfold_glue::{Acl, ClientInfo, Field, Record, Value};
-use std::ffi::{CString, c_char};
-use std::mem::MaybeUninit;
-use std::ptr::{self, without_provenance};
-use std::sync::Arc;
 
 /// An identity with which a session has authenticated.
 struct Identity {

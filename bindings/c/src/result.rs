@@ -1,12 +1,13 @@
 //! Accessors for the per-operation results in the reply to a multi or a multi read.
 
+use std::ffi::c_char;
+use std::mem::MaybeUninit;
+use std::ptr;
+
 use crate::failure::{INVALID_ARGUMENT, OK};
 use crate::kinds::{pinfold_reply_t, pinfold_stat_t, pinfold_status_t};
 use crate::part_result::PartResult;
 use crate::reply::{Reply, copy_out, field, pointer};
-use std::ffi::c_char;
-use std::mem::MaybeUninit;
-use std::ptr;
 
 /// Applies `read` to the result at `index`. Returns `fallback` if the handle is invalid or the
 /// index is out of range.

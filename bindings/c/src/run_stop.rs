@@ -1,11 +1,12 @@
 //! The requests and signals that stop the run of an election or a partitioner.
 
-use pinfold_glue::StopSignals;
-use pinfold_system::internal::lock;
-use rustc_hash::FxHashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
+
+use pinfold_glue::StopSignals;
+use pinfold_system::internal::lock;
+use rustc_hash::FxHashMap;
 
 /// How long further signals count as the first. A parent process may forward a signal that the
 /// whole process group has received.

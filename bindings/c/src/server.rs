@@ -1,15 +1,17 @@
 //! Functions that run a full server inside the calling process, for tests and small applications.
 
+use std::ffi::{CString, c_char};
+use std::mem::MaybeUninit;
+use std::sync::Arc;
+
+use pinfold_glue::Argument;
+use pinfold_glue::{self as glue, ServerOptions};
+use pinfold_system::internal::BlockedSignals;
+
 use crate::argconv::{CServerOptions, CServerOptionsOut, properties, text};
 use crate::failure::{Failure, c_string, catch_panic, guard};
 use crate::kinds::{pinfold_server_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
-use pinfold_glue::Argument;
-use pinfold_glue::{self as glue, ServerOptions};
-use pinfold_system::internal::BlockedSignals;
-use std::ffi::{CString, c_char};
-use std::mem::MaybeUninit;
-use std::sync::Arc;
 
 /// The state behind a `pinfold_server_t` handle.
 pub(crate) struct Server {

@@ -1,5 +1,11 @@
 //! Watches that pass the current data or children of a znode to a callback.
 
+use std::ffi::c_void;
+use std::mem::MaybeUninit;
+use std::time::Duration;
+
+use pinfold_glue::Op;
+
 use crate::argconv::{CText, CWatchOptions, UserData};
 use crate::callbacks::{Armed, Listener, StateCallback};
 use crate::dispatch::{Client, call, timeout};
@@ -7,10 +13,6 @@ use crate::failure::{Failure, WOULD_DEADLOCK, guard};
 use crate::kinds::{pinfold_children_fn, pinfold_client_t, pinfold_data_fn, pinfold_status_t};
 use crate::latch::Latch;
 use crate::registry;
-use pinfold_glue::Op;
-use std::ffi::c_void;
-use std::mem::MaybeUninit;
-use std::time::Duration;
 
 /// Calls `callback` with the data of the znode at `path`, and again after every change. The znode
 /// does not need to exist. This function blocks until it has been read for the first time.

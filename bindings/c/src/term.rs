@@ -1,10 +1,12 @@
 //! Calls the application's work for one term of an election, or one ownership of an item.
 
+use std::ffi::CString;
+
+use pinfold_glue::{self as glue, Field, Op, Record};
+
 use crate::exceptions;
 use crate::failure::{Failure, OK, c_string, take_last_error};
 use crate::kinds::{pinfold_client_t, pinfold_status_t, pinfold_term_t};
-use pinfold_glue::{self as glue, Field, Op, Record};
-use std::ffi::CString;
 
 /// Returns the operation `name`, whose only argument is the handle `recipe`.
 pub(crate) fn op(name: &str, recipe: u64) -> Result<Op, glue::Error> {

@@ -1,9 +1,11 @@
 //! Functions that describe this build of the library.
 
-use crate::failure::c_string;
-use pinfold_glue::api;
 use std::ffi::{CString, c_char};
 use std::sync::OnceLock;
+
+use pinfold_glue::api;
+
+use crate::failure::c_string;
 
 /// Returns the version of the linked library, such as "0.1.0". Compare it with `PINFOLD_VERSION` to
 /// detect a mismatch with the header. The string is static and must not be freed.

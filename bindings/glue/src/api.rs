@@ -29,11 +29,11 @@ mod recipes;
 mod records;
 mod server;
 
-use crate::Outcome;
-use serde::Serialize;
-
 pub use accessors::Accessor;
 pub use records::OWNERSHIP;
+use serde::Serialize;
+
+use crate::Outcome;
 
 /// The last sentence in the documentation of every operation that has a `wait_ms` argument.
 pub const NULL_ON_TIMEOUT: &str = "Returns null if `wait_ms` elapses first.";

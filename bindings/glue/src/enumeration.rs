@@ -59,8 +59,9 @@ fn require_variant<T>(enumeration: &str, value: i32, found: Option<T>) -> Result
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use pinfold_client::{EventKind, Outcome, SessionState};
+
+    use super::*;
 
     /// The bindings expose the discriminants of the client's enums without converting them. Each
     /// discriminant must therefore equal the value in the API table.

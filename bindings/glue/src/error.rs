@@ -1,8 +1,7 @@
 //! The error type that the bindings convert into their own errors and exceptions.
 
-use pinfold_client as client;
-
 pub use client::Outcome;
+use pinfold_client as client;
 
 /// Error codes that this crate produces. All other codes come from `pinfold_client`.
 pub(crate) mod code {

@@ -35,25 +35,25 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use executor::{Pending, Submission};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ready};
+use path_cache::PathCache;
 use pinfold_client as core;
 use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue};
 use pinfold_system::internal::lock;
+use registry::LostRecipe;
+use running::AnyRunning;
 use rustc_hash::FxHashMap;
+use services::Services;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use worker::is_task_report;
 
 use crate::argument::RecipeCall;
 use crate::inbox::Inbox;
 use crate::{Error, RecipeEvent, RecipeEventKind, Value};
-use executor::{Pending, Submission};
-use path_cache::PathCache;
-use registry::LostRecipe;
-use running::AnyRunning;
-use services::Services;
-use worker::is_task_report;
 
 /// The maximum time that a closing client waits for each recipe to shut down.
 ///

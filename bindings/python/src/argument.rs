@@ -1,15 +1,17 @@
 //! Converts Python arguments, such as byte strings, modes, ACLs and timeouts, to glue types.
 
-use crate::multi;
-use crate::template::Template;
+use std::fmt::Display;
+use std::time::Duration;
+
 use bytes::Bytes;
 use pinfold_glue::api::{Arg, Kind};
 use pinfold_glue::{Acl, Argument, CreateMode, Error, WatcherType, enumeration};
 use pyo3::exceptions::{PyOverflowError, PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyByteArray, PyBytes, PyMapping, PyMemoryView, PyString, PyTuple};
-use std::fmt::Display;
-use std::time::Duration;
+
+use crate::multi;
+use crate::template::Template;
 
 /// Converts a `bytes`, `bytearray` or `memoryview` object to znode data.
 ///

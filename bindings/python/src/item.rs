@@ -1,10 +1,11 @@
 //! Converts inbox items to Python. Each item consists of a kind, a number and a value.
 
-use crate::{error, recipe, value};
 use pinfold_glue::enumeration::name_of;
 use pinfold_glue::{Item, SessionState};
 use pyo3::prelude::*;
 use pyo3::types::PyList;
+
+use crate::{error, recipe, value};
 
 const REPLY: u8 = 0;
 const FAILURE: u8 = 1;

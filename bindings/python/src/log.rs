@@ -1,11 +1,12 @@
 //! Provides the runtime's log records to Python's `logging` module.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use pinfold_glue::Log;
 use pinfold_glue::api::API;
 use pinfold_glue::enumeration::name_of;
 use pyo3::prelude::*;
-use std::sync::Arc;
-use std::time::Duration;
 
 /// Returns the process-wide log with all levels enabled. Python filters the records itself, because
 /// the application can change Python's log levels at any time.

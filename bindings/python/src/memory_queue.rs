@@ -1,10 +1,11 @@
 //! The Python wrapper for the queue of the test modes.
 
+use pinfold_glue::{self as glue, Error, Value};
+use pyo3::prelude::*;
+
 use crate::error::to_py_err;
 use crate::op::Op;
 use crate::value;
-use pinfold_glue::{self as glue, Error, Value};
-use pyo3::prelude::*;
 
 /// A handle to a queue in memory. See [`glue::MemoryQueue`] for the methods.
 #[pyclass(frozen, module = "pinfold._native")]

@@ -1,9 +1,10 @@
 //! The Python classes that describe the individual operations of a `multi` or a `multi_read`.
 
-use crate::argument::{self, Data};
 use pinfold_glue as glue;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
+
+use crate::argument::{self, Data};
 
 /// One operation in a `Client.multi` transaction. Either all operations are applied, or none are.
 #[pyclass(frozen, module = "pinfold")]

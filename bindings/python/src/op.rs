@@ -1,12 +1,13 @@
 //! The Python class `Op`, which represents an operation that is ready to be submitted.
 
-use crate::argument::{self, Data};
-use crate::error;
-use crate::multi::{self, ReadOp};
 use pinfold_glue::api::API;
 use pinfold_glue::{self as glue, Request, enumeration};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
+
+use crate::argument::{self, Data};
+use crate::error;
+use crate::multi::{self, ReadOp};
 
 /// An operation and its arguments. The blocking client and the asyncio client build the same `Op`
 /// objects, and differ only in how they submit them.

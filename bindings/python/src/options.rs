@@ -1,13 +1,14 @@
 //! Converts client options, which Python passes as a dictionary with the names of the API table.
 
-use crate::argument::{self, convert_argument, with_argument_name};
-use crate::error::to_py_err;
 use bytes::Bytes;
 use pinfold_glue::api::{API, Arg, Default, Kind};
 use pinfold_glue::{Argument, Options};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
+
+use crate::argument::{self, convert_argument, with_argument_name};
+use crate::error::to_py_err;
 
 /// Converts the options in `given`. Every error names the option that caused it.
 pub(crate) fn convert(given: &Bound<'_, PyDict>) -> PyResult<Options> {

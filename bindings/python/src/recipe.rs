@@ -1,9 +1,10 @@
 //! Converts recipe events to Python.
 
-use crate::{error, value};
 use pinfold_glue as glue;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
+
+use crate::{error, value};
 
 /// Converts a recipe event to a tuple, with fields in the order given by the API table. If the
 /// event ends a recipe that has failed, the exception follows them.

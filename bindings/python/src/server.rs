@@ -1,11 +1,12 @@
 //! The Python wrapper for the embedded server.
 
-use crate::argument::{self, extract_u32};
-use crate::error::to_py_err;
 use pinfold_glue::api::API;
 use pinfold_glue::{Server as Inner, ServerOptions};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
+
+use crate::argument::{self, extract_u32};
+use crate::error::to_py_err;
 
 /// A running embedded server. The GIL is released while the server starts and stops.
 #[pyclass(frozen, module = "pinfold._native")]

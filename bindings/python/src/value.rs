@@ -1,12 +1,13 @@
 //! Converts operation results to plain Python objects. The Python package then wraps these objects
 //! in its own result types.
 
-use crate::error;
-use crate::stat::Stat;
 use bytes::Bytes;
 use pinfold_glue::{ClientInfo, Error, Field, MultiResult, ReadResult, Record, Value};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple};
+
+use crate::error;
+use crate::stat::Stat;
 
 /// Converts the result of an operation to a Python object.
 pub(crate) fn object<'py>(py: Python<'py>, value: Value) -> PyResult<Bound<'py, PyAny>> {

@@ -1,9 +1,10 @@
 //! Decodes an operation's arguments in the order given by the API table.
 
-use crate::Value;
 use bytes::Bytes;
 use pinfold_glue::api::{Arg, Kind};
 use pinfold_glue::{Acl, Argument, Error, Id, MultiOp, ReadOp, enumeration};
+
+use crate::Value;
 
 /// Returns the error for a value of the wrong type. The Kotlin callers are generated from the API
 /// table, so this indicates a bug in the generated code.

@@ -1,8 +1,9 @@
 //! Decodes the requests that a master sends to an application's custom assignment strategy.
 
-use crate::Value;
 use pinfold_glue::api::API;
 use serde_json::Value as Json;
+
+use crate::Value;
 
 /// Decodes the payload of a `worker_wanted` event.
 ///

@@ -1,8 +1,10 @@
 //! The native client, which submits operations and returns inbox items.
 
-use crate::{Item, NativeException, Value, options, request};
-use pinfold_glue as glue;
 use std::sync::Arc;
+
+use pinfold_glue as glue;
+
+use crate::{Item, NativeException, Value, options, request};
 
 /// The maximum number of items that `next` returns at once.
 const BATCH_SIZE: usize = 1_024;

@@ -1,7 +1,8 @@
 //! Converts inbox items for Kotlin.
 
-use crate::{Failure, Value};
 use pinfold_glue as glue;
+
+use crate::{Failure, Value};
 
 /// An entry in the inbox. Items are delivered in the order in which the session observed them.
 #[derive(Debug, Clone, PartialEq, uniffi::Enum)]

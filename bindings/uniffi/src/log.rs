@@ -1,8 +1,9 @@
 //! Provides the log records of clients, recipes and embedded servers to Kotlin.
 
-use pinfold_glue::Log;
 use std::sync::Arc;
 use std::time::Duration;
+
+use pinfold_glue::Log;
 
 #[derive(Debug, Clone, uniffi::Record)]
 pub struct LogEntry {

@@ -1,9 +1,10 @@
 //! Decodes client and server options, which Kotlin passes in the order given by the API table.
 
-use crate::Value;
-use crate::argument::Arguments;
 use pinfold_glue::api::API;
 use pinfold_glue::{Error, Options, ServerOptions};
+
+use crate::Value;
+use crate::argument::Arguments;
 
 pub(crate) fn client_options(hosts: String, values: Vec<Value>) -> Result<Options, Error> {
     let arguments = &mut Arguments::new(values);

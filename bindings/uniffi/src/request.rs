@@ -1,9 +1,10 @@
 //! Builds operations from their names in the API table.
 
-use crate::Value;
-use crate::argument::Arguments;
 use pinfold_glue::api::API;
 use pinfold_glue::{Argument, Error, Op, Request, enumeration};
+
+use crate::Value;
+use crate::argument::Arguments;
 
 /// Builds the operation `name` from arguments in the order given by the API table.
 pub(crate) fn operation(name: &str, values: Vec<Value>) -> Result<Op, Error> {

@@ -1,8 +1,10 @@
 //! The Kotlin wrapper for the embedded server.
 
-use crate::{NativeException, Value, options, request};
-use pinfold_glue as glue;
 use std::sync::Arc;
+
+use pinfold_glue as glue;
+
+use crate::{NativeException, Value, options, request};
 
 /// A server that runs in this process. Starting and stopping it both block. The server also stops
 /// when this object is destroyed.

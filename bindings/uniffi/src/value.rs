@@ -1,8 +1,9 @@
 //! The dynamic value type that carries all arguments and results between Kotlin and Rust.
 
-use crate::Failure;
 use bytes::Bytes;
 use pinfold_glue::{self as glue, Acl, ClientInfo, Field, MultiResult, ReadResult, Record, Stat};
+
+use crate::Failure;
 
 /// An argument, a result, or an element of either. A record is represented as a list of its fields,
 /// in the order given by the API table.

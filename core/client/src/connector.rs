@@ -9,16 +9,15 @@ mod verifier;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use configuration::Configuration;
+use files::Files;
+use pinfold_system::internal::lock;
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
-
-use pinfold_system::internal::lock;
+pub(crate) use tls_connection::TlsConnection;
 
 use crate::hosts::address::host_and_zone;
 use crate::{Error, ErrorKind, Tls, Verify};
-use configuration::Configuration;
-use files::Files;
-pub(crate) use tls_connection::TlsConnection;
 
 /// How long a connection attempt waits for the files before it uses their previous contents.
 const RELOAD_TIMEOUT: Duration = Duration::from_millis(500);

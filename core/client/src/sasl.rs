@@ -6,9 +6,8 @@ mod exchange;
 #[path = "sasl/disabled.rs"]
 mod exchange;
 
-use pinfold_proto::records::{SASL_SERVER, SASL_SERVICE};
-
 pub(crate) use exchange::authenticate;
+use pinfold_proto::records::{SASL_SERVER, SASL_SERVICE};
 
 /// A SASL mechanism and its credentials.
 #[derive(Clone, PartialEq, Eq)]

@@ -17,10 +17,6 @@ mod task;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tokio::time::Instant;
-
-use crate::watches::WatchKey;
-use crate::{Error, Request, Response, SessionState, Sink};
 pub(crate) use clock::SessionClock;
 pub(crate) use config::Config;
 use identity::Identity;
@@ -30,6 +26,10 @@ pub(crate) use locals::Locals;
 pub(crate) use queue::{Call, Completion};
 use queue::{CallQueue, Wake};
 pub(crate) use task::Task;
+use tokio::time::Instant;
+
+use crate::watches::WatchKey;
+use crate::{Error, Request, Response, SessionState, Sink};
 
 /// The shared state of one session. No lock is held during I/O or during a call to the sink.
 pub(crate) struct Shared {

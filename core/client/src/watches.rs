@@ -458,9 +458,10 @@ fn kinds_of(wanted: WatcherType) -> impl Iterator<Item = WatchKind> {
 
 #[cfg(test)]
 mod tests {
+    use channel::{EventReceiver as Receiver, event_channel};
+
     use super::*;
     use crate::{EventKind, Options};
-    use channel::{EventReceiver as Receiver, event_channel};
 
     fn watches() -> Watches {
         Watches::new(&Config::load(Options::new("a")).unwrap())

@@ -9,10 +9,9 @@ mod de;
 mod ser;
 
 use bytes::{Bytes, BytesMut};
-use serde::{Deserialize, Serialize};
-
 pub use de::DecodeError;
 pub use ser::EncodeError;
+use serde::{Deserialize, Serialize};
 
 /// Encodes a record into a new buffer.
 ///

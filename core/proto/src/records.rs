@@ -8,13 +8,12 @@ mod node;
 mod watch;
 
 pub use auth::*;
+use bytes::Bytes;
 pub use connect::*;
 pub use ensemble::*;
 pub use header::*;
 pub use node::*;
 pub use watch::*;
-
-use bytes::Bytes;
 
 /// A nullable byte buffer. The wire format distinguishes null (`None`) from an empty buffer.
 pub type Buffer = Option<Bytes>;

@@ -207,9 +207,10 @@ fn take_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 #[cfg(test)]
 mod tests {
+    use raft::eraftpb::{Entry, EntryType};
+
     use super::*;
     use crate::{MembershipChange, MembershipStep};
-    use raft::eraftpb::{Entry, EntryType};
 
     fn sample_message() -> Message {
         let mut message = Message::default();

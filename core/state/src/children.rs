@@ -152,8 +152,9 @@ fn reserve_slot(paths: &mut Vec<ArcStr>) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::collections::BTreeSet;
+
+    use super::*;
 
     #[test]
     fn behaves_as_an_ordered_set() {

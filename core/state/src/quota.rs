@@ -14,12 +14,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use arcstr::ArcStr;
+use oversized::Ledger;
+pub use oversized::OversizedGrowth;
 use pinfold_proto::error::ErrorCode;
 
 use crate::initial::{QUOTA, ROOT};
 use crate::machine::{StateMachine, Write};
-use oversized::Ledger;
-pub use oversized::OversizedGrowth;
 
 const LIMITS: &str = "/zookeeper_limits";
 const STATS: &str = "/zookeeper_stats";

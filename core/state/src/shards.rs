@@ -222,8 +222,9 @@ impl Shards {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::collections::BTreeMap;
+
+    use super::*;
 
     fn node(version: i32) -> Arc<Node> {
         Arc::new(Node {

@@ -10,6 +10,8 @@ use std::vec::IntoIter;
 use arcstr::ArcStr;
 use bytes::{BufMut, Bytes, BytesMut};
 use pinfold_proto::Configuration;
+use restoration::Restoration;
+pub use restoration::{BlockReader, Part};
 
 use crate::children::Children;
 use crate::codec::{self, CodecError};
@@ -20,8 +22,6 @@ use crate::node::Node;
 use crate::restore::RestoreRecord;
 use crate::session::SessionTable;
 use crate::shards::Shards;
-use restoration::Restoration;
-pub use restoration::{BlockReader, Part};
 
 /// The current format version, which is the second byte of a snapshot.
 const FORMAT: u8 = 2;

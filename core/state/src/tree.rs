@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arcstr::ArcStr;
+use footprint::Meter;
+pub use footprint::{Footprint, Growth};
 
 use crate::children::Children;
 use crate::fingerprint::{self, HashedFields};
@@ -13,8 +15,6 @@ use crate::node::{Node, Owner};
 use crate::queues::QueueCandidates;
 use crate::quota::Quotas;
 use crate::shards::Shards;
-use footprint::Meter;
-pub use footprint::{Footprint, Growth};
 
 /// An undo log record, which holds the information needed to revert one change.
 #[derive(Debug)]

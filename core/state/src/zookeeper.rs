@@ -9,11 +9,10 @@ mod history;
 mod log;
 mod snapshot;
 
-use thiserror::Error;
-
 pub use history::{Adopted, History};
 pub use log::{Log, read_log};
 pub use snapshot::{snapshot_size, write_snapshot};
+use thiserror::Error;
 
 /// Error returned when a ZooKeeper snapshot or transaction log is malformed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -18,14 +18,15 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use folder::Folder;
+pub(crate) use manifest::Manifest;
+
 use crate::datadir::{Claim, DataDir, Purpose};
 use crate::error::{Error, Result};
 use crate::filesystem::FileSystem;
 use crate::inspection::{Inspection, RestorableRange, StoredRecord, Stretch};
 use crate::record::Record;
 use crate::snapshot::SnapshotId;
-use folder::Folder;
-pub(crate) use manifest::Manifest;
 
 /// The number of records that are compared to decide whether two logs have the same history.
 ///

@@ -17,17 +17,18 @@ use std::io;
 use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 
-use crate::error::{Context, Error, Result};
-use crate::filesystem::{FileSystem, Lock};
-use crate::segment::Segment;
-use crate::synced_file::{Marked, SYNCED_FILE, SyncMark};
-use crate::{Log, LogOptions, Register, SnapshotId, SnapshotStore};
 pub(crate) use log_location::LOG_SUBDIR;
 pub use obstacle::Directories;
 pub(crate) use obstacle::overwritten;
 pub(crate) use purpose::Purpose;
 pub use quarantine::Quarantine;
 pub use repair::Upkeep;
+
+use crate::error::{Context, Error, Result};
+use crate::filesystem::{FileSystem, Lock};
+use crate::segment::Segment;
+use crate::synced_file::{Marked, SYNCED_FILE, SyncMark};
+use crate::{Log, LogOptions, Register, SnapshotId, SnapshotStore};
 
 /// The newest supported format version of a data directory and its files.
 pub const FORMAT_VERSION: u32 = 2;

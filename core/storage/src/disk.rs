@@ -13,10 +13,9 @@ use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
 
+use pinfold_system::internal::lock;
 use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::{Errno, retry_on_intr};
-
-use pinfold_system::internal::lock;
 
 use crate::filesystem::{File, FileStatus, FileSystem, Lock};
 use crate::syncer::{Syncer, sync};

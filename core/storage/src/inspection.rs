@@ -14,6 +14,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+pub use records::{LogEnd, Records, StoredRecord};
+pub use survey::RestorableRange;
+pub(crate) use survey::Stretch;
 
 use crate::backup::Manifest;
 use crate::datadir::{self, Identity};
@@ -24,9 +27,6 @@ use crate::recovery::{self, PreviousSegment};
 use crate::register::Register;
 use crate::segment::{HEADER, Segment};
 use crate::snapshot::{SnapshotId, SnapshotReader};
-pub use records::{LogEnd, Records, StoredRecord};
-pub use survey::RestorableRange;
-pub(crate) use survey::Stretch;
 
 /// A read-only view of a data directory or a backup.
 #[derive(Clone)]

@@ -13,6 +13,7 @@ use std::task::{self, Poll, ready};
 use std::time::Duration;
 
 use bytes::BytesMut;
+pub use check::LogCheck;
 
 use crate::error::{Context, Error, Result};
 use crate::filesystem::FileSystem;
@@ -20,7 +21,6 @@ use crate::record::{self, MAX_RECORD_DATA, Record};
 use crate::recovery::{self, TermRun};
 use crate::segment::{HEADER, Segment, Spare, TERMINATOR};
 use crate::synced_file::{Marked, SyncMark};
-pub use check::LogCheck;
 
 /// Maximum number of purged segment files that are kept for reuse.
 ///

@@ -23,12 +23,12 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use compression::{COMPRESSED, Compressor, decompress};
 use pinfold_system::internal::lock;
 
 use crate::datadir::Quarantine;
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{File, FileSystem};
-use compression::{COMPRESSED, Compressor, decompress};
 
 /// The default and minimum number of snapshots that a server retains.
 pub const KEPT_SNAPSHOTS: usize = 3;

@@ -15,7 +15,6 @@ mod znodes;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-
 pub use plan::{Plan, Workload};
 pub use recorder::{Latency, Measurement};
 

@@ -1,11 +1,12 @@
 //! The format of the files in `cases/`.
 
-use crate::json_files;
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use xtask::build::languages::{self, Program};
 use xtask::build::workspace;
+
+use crate::json_files;
 
 /// A scenario that lists the calls of each client and the output that the client must produce.
 #[derive(Debug, Deserialize)]

@@ -1,11 +1,12 @@
 //! Controls a driver process, which speaks the protocol in `DRIVERS.md`.
 
-use serde_json::Value;
 use std::collections::{HashMap, VecDeque};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
+
+use serde_json::Value;
 use xtask::build::languages::Program;
 
 /// The time to wait for a line before the case fails. Only a hung driver comes close to this limit.

@@ -1,9 +1,10 @@
 //! Loads test inputs from JSON files.
 
-use anyhow::{Context, Result};
-use serde::de::DeserializeOwned;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use serde::de::DeserializeOwned;
 
 /// Parses the file at `path`, or every `*.json` file in it if `path` is a directory.
 ///

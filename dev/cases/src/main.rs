@@ -5,11 +5,12 @@
 
 mod handover;
 
+use std::process::ExitCode;
+
 use anyhow::Result;
 use pinfold_cases::case::Subject;
 use pinfold_cases::matrix::Matrix;
 use pinfold_testkit::ServerProcess;
-use std::process::ExitCode;
 use xtask::build::{node, python, workspace};
 use xtask::step;
 

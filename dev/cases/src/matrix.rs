@@ -1,12 +1,14 @@
 //! Runs the cases for each combination of language and server, and formats the results as a table.
 
+use std::fmt;
+
+use anyhow::ensure;
+use xtask::build::languages::Program;
+use xtask::step;
+
 use crate::case::{Case, Subject, applies_to};
 use crate::driver::Driver;
 use crate::runner::run_case;
-use anyhow::ensure;
-use std::fmt;
-use xtask::build::languages::Program;
-use xtask::step;
 
 /// A table of results with one row per case and one column per language and server.
 pub struct Matrix<'a> {

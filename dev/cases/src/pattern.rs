@@ -1,7 +1,8 @@
 //! Pattern matching for values that differ between servers, such as zxids, times and session IDs.
 
-use serde_json::{Map, Value};
 use std::collections::HashMap;
+
+use serde_json::{Map, Value};
 
 /// The values that `$set:name` patterns have captured so far in a case.
 pub(crate) type Bindings = HashMap<String, Value>;
@@ -158,8 +159,9 @@ pub fn glob_matches(pattern: &str, text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Bindings, expand, glob_matches, matches};
     use serde_json::json;
+
+    use super::{Bindings, expand, glob_matches, matches};
 
     #[test]
     fn a_star_matches_any_text() {

@@ -1,14 +1,16 @@
 //! Runs one case through one driver.
 
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use pinfold_testkit::relay::Relay;
+use serde_json::{Value, json};
+
 use crate::case::{
     BurstLine, BurstOp, Case, Mode, Step, Subject, applies_to, default_client, default_timeout,
 };
 use crate::driver::{Driver, LINE_TIMEOUT};
 use crate::pattern::{Bindings, expand, expand_text, matches};
-use pinfold_testkit::relay::Relay;
-use serde_json::{Value, json};
-use std::collections::HashMap;
-use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -6,12 +6,6 @@
 
 pub(crate) mod network;
 
-use crate::harness::{SERVING_TIMEOUT, wait_for};
-use anyhow::{Context, Result, bail};
-use network::Network;
-use pinfold_testkit::relay::Relay;
-use pinfold_testkit::{ServerProcess, free_port, wire};
-use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
@@ -21,6 +15,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail};
+use network::Network;
+use pinfold_testkit::relay::Relay;
+use pinfold_testkit::{ServerProcess, free_port, wire};
+use rustix::process::Signal;
+
+use crate::harness::{SERVING_TIMEOUT, wait_for};
 
 /// The client port of every server in a private network.
 pub(crate) const CLIENT_PORT: u16 = 2181;

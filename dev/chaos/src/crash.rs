@@ -9,17 +9,19 @@
 mod model;
 mod writer;
 
-use crate::cluster::{Cluster, Config};
-use crate::harness::ScenarioArgs;
-use anyhow::{Context, Result};
-use fastrand::Rng;
-use model::Totals;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use fastrand::Rng;
+use model::Totals;
 use tokio::task::JoinSet;
 use writer::Writer;
+
+use crate::cluster::{Cluster, Config};
+use crate::harness::ScenarioArgs;
 
 const SESSIONS: usize = 4;
 /// Snapshots are frequent, so that some kills interrupt one.

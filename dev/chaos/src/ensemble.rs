@@ -1,11 +1,13 @@
 //! `cargo x chaos ensemble`: runs a local ensemble for manual experiments.
 
-use crate::cluster::{Cluster, Config};
-use anyhow::{Result, bail};
 use std::path::PathBuf;
 use std::time::Duration;
+
+use anyhow::{Result, bail};
 use xtask::build::server::ServerArgs;
 use xtask::scenario::Interrupted;
+
+use crate::cluster::{Cluster, Config};
 
 /// Run an ensemble on the loopback interface until Ctrl-C
 ///

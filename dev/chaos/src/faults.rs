@@ -9,17 +9,19 @@ pub(crate) mod injection;
 mod locks;
 mod overload;
 
-use crate::cluster::{Cluster, Config};
-use crate::harness::ScenarioArgs;
-use crate::workload::history::Counts;
-use crate::workload::{SessionPolicy, Workload};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::{Duration, Instant};
+
 use anyhow::{Result, bail};
 use fastrand::Rng;
 use injection::Fault;
 use locks::Contenders;
-use std::collections::BTreeMap;
-use std::fmt;
-use std::time::{Duration, Instant};
+
+use crate::cluster::{Cluster, Config};
+use crate::harness::ScenarioArgs;
+use crate::workload::history::Counts;
+use crate::workload::{SessionPolicy, Workload};
 
 /// Snapshots and checksum comparisons are frequent, so that some faults interrupt them.
 const SETTINGS: &str = "tickTime=2000\nsnapCount=3000\npinfold.digestEvery=200\n";

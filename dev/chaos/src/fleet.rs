@@ -18,17 +18,15 @@ mod rotation;
 mod supervisor;
 mod worker;
 
-use crate::cluster::{Cluster, Config};
-use crate::faults::injection::Fault;
-use crate::harness::parse_seeds;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use job::NewJob;
 use ledger::Ledger;
 use operator::Operator;
-use std::ops::Range;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tokio::try_join;
 use worker::Worker;
@@ -36,6 +34,10 @@ use xtask::build::languages::{self, Program};
 use xtask::build::server::ServerArgs;
 use xtask::scenario::Interrupted;
 use xtask::step;
+
+use crate::cluster::{Cluster, Config};
+use crate::faults::injection::Fault;
+use crate::harness::parse_seeds;
 
 const LANGUAGES: [&str; 3] = ["python", "node", "c"];
 /// The short tick lets the workers negotiate a session timeout of a few seconds.

@@ -1,12 +1,13 @@
 //! The command-line options and timeouts that all scenarios share.
 
-use anyhow::{Context, Result, bail};
-use pinfold_client::{Client, Options};
-use serde::Serialize;
 use std::fmt::Display;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail};
+use pinfold_client::{Client, Options};
+use serde::Serialize;
 use xtask::build::server::ServerArgs;
 
 /// Maximum time that a server may take to start serving after any fault.

@@ -8,19 +8,21 @@ mod cases;
 mod damage;
 mod deployment;
 
-use crate::cluster::Cluster;
-use crate::cluster::network::Network;
-use crate::harness::ScenarioArgs;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::{fmt, fs};
+
 use anyhow::{Result, ensure};
 use cases::Case;
 use clap::ValueEnum;
 use clap::builder::PossibleValuesParser;
 use deployment::{CaseReport, Deployment};
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::{fmt, fs};
 use xtask::build::release::{RELEASES, Release, run_cargo};
 use xtask::build::{cache, workspace};
+
+use crate::cluster::Cluster;
+use crate::cluster::network::Network;
+use crate::harness::ScenarioArgs;
 
 /// Number of hosts that are available to a test case.
 const HOSTS: usize = 6;

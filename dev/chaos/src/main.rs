@@ -1,8 +1,9 @@
 //! The program behind `cargo x chaos`.
 
+use std::process::ExitCode;
+
 use clap::Parser;
 use pinfold_chaos::{crash, ensemble, faults, fleet, lifecycle, outages, recovery, runbook};
-use std::process::ExitCode;
 
 /// Runs real server processes under faults and checks what their clients observe
 #[derive(Parser)]

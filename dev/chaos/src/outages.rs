@@ -12,19 +12,21 @@ mod holders;
 mod partitions;
 mod tutorials;
 
-use crate::cluster::{Cluster, Config};
-use crate::harness::ScenarioArgs;
-use anyhow::{Context, Result, ensure};
-use holders::Holders;
-use partitions::Fleet;
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 use std::{fmt, fs};
+
+use anyhow::{Context, Result, ensure};
+use holders::Holders;
+use partitions::Fleet;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::{sleep, timeout};
 use xtask::build::languages::{self, LANGUAGES, Program};
+
+use crate::cluster::{Cluster, Config};
+use crate::harness::ScenarioArgs;
 
 /// The short tick lets the programs negotiate a session timeout of one second.
 const CONFIG: Config = Config { size: 1, settings: "tickTime=200\n", is_faulty: false };

@@ -8,15 +8,17 @@ mod live_clients;
 mod operator;
 mod plan;
 
-use crate::cluster::Cluster;
-use crate::harness::parse_seeds;
-use crate::site::{self, Site};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
 use anyhow::{Context, Result};
 use operator::Operator;
 use plan::Plan;
-use std::ops::Range;
-use std::path::{Path, PathBuf};
 use xtask::build::server::ServerArgs;
+
+use crate::cluster::Cluster;
+use crate::harness::parse_seeds;
+use crate::site::{self, Site};
 
 /// Run random sequences of backups, kills, lost disks, restores, imports and membership changes
 ///

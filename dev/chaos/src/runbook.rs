@@ -8,16 +8,18 @@ mod procedures;
 mod security;
 mod terminal;
 
-use crate::cluster::Cluster;
-use crate::site::{self, Site};
+use std::path::PathBuf;
+
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum;
 use page::Section;
 use procedures::Procedure;
-use std::path::PathBuf;
 use terminal::Terminal;
 use xtask::build::server::ServerArgs;
 use xtask::build::workspace;
+
+use crate::cluster::Cluster;
+use crate::site::{self, Site};
 
 const PAGE: &str = "docs/runbook.md";
 

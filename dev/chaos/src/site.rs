@@ -9,22 +9,24 @@ pub(crate) mod ledger;
 mod voters;
 mod writers;
 
-use crate::cluster::{CLIENT_PORT, Cluster, network};
-use crate::harness::{POLL_INTERVAL, SESSION_TIMEOUT, connect};
-use anyhow::{Context, Result, bail, ensure};
-pub(crate) use jobs::run_in_parallel;
-use ledger::Ledger;
-use pinfold_client::{Acl, CreateMode};
-use pinfold_testkit::process::SUPER_DIGEST;
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+pub(crate) use jobs::run_in_parallel;
+use ledger::Ledger;
+use pinfold_client::{Acl, CreateMode};
+use pinfold_testkit::process::SUPER_DIGEST;
+use serde_json::Value;
 use writers::Writers;
 use xtask::step;
+
+use crate::cluster::{CLIENT_PORT, Cluster, network};
+use crate::harness::{POLL_INTERVAL, SESSION_TIMEOUT, connect};
 
 /// Number of hosts of a site.
 pub(crate) const HOSTS: usize = 5;

@@ -6,17 +6,19 @@
 mod client;
 pub(crate) mod history;
 
-use crate::cluster::Cluster;
-use crate::harness::{SESSION_TIMEOUT, connect};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use client::RandomClient;
 use fastrand::Rng;
 use history::History;
 use pinfold_client::{Acl, CreateMode};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 use tokio::task::JoinSet;
+
+use crate::cluster::Cluster;
+use crate::harness::{SESSION_TIMEOUT, connect};
 
 /// The parent of all znodes of the workload. The workload ignores the data of this znode.
 pub(crate) const ROOT: &str = "/chaos";

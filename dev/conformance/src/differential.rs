@@ -13,12 +13,11 @@ mod program;
 pub(crate) mod rules;
 mod shrink;
 
+use anyhow::Result;
+use execution::execute;
 pub(crate) use generator::generate;
 pub(crate) use program::Program;
 pub(crate) use shrink::shrink;
-
-use anyhow::Result;
-use execution::execute;
 
 /// The first step at which the servers disagree, with each server's trace lines for that step.
 pub(crate) struct Divergence {

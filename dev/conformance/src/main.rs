@@ -17,8 +17,9 @@ mod gaps;
 mod servers;
 mod suite;
 
-use clap::{Parser, Subcommand};
 use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
 use xtask::build::zookeeper;
 
 #[derive(Parser)]
@@ -60,8 +61,9 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use super::CommandLine;
     use clap::Parser;
+
+    use super::CommandLine;
 
     fn parses(line: &str) -> bool {
         CommandLine::try_parse_from(["conformance"].into_iter().chain(line.split(' '))).is_ok()

@@ -1,11 +1,12 @@
 //! Starts Pinfold and Apache ZooKeeper with equivalent settings.
 
-use anyhow::{Context, Result};
-use pinfold_testkit::ServerProcess;
-use pinfold_testkit::process::SUPER_DIGEST;
 use std::ffi::OsString;
 use std::process::Stdio;
 use std::{fmt, fs};
+
+use anyhow::{Context, Result};
+use pinfold_testkit::ServerProcess;
+use pinfold_testkit::process::SUPER_DIGEST;
 use tempfile::TempDir;
 use xtask::build::{workspace, zookeeper};
 use xtask::step;

@@ -12,20 +12,20 @@ mod report;
 mod requests;
 mod transcript;
 
-pub(crate) use context::Options;
-pub(crate) use report::{Report, Verdict};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use check::{Check, CheckError};
 use checks::GROUPS;
 use context::Context;
+pub(crate) use context::Options;
 use pinfold_proto::OpCode;
 use pinfold_proto::records::CreateResponse;
 use pinfold_testkit::wire::{ConnectionError, Session, create, handshake};
 use report::CheckResult;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+pub(crate) use report::{Report, Verdict};
 
 /// The number of checks that run concurrently.
 const THREADS: usize = 8;
@@ -133,8 +133,9 @@ fn delete_root(address: &str, options: &Options, root: &str) -> Result<(), Conne
 
 #[cfg(test)]
 mod tests {
-    use super::{DIFFERENCES, select};
     use std::collections::BTreeSet;
+
+    use super::{DIFFERENCES, select};
 
     #[test]
     fn titles_are_unique_and_every_difference_names_a_check() {

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use Level::{Administrator, Operator, Public};
+use User::{Anonymous, Named, Ordinary, Super, WrongPassword};
 use pinfold_proto::records::{SetAclRequest, StatResponse};
 use pinfold_proto::{Acl, OpCode};
 use pinfold_server::Server;
@@ -11,9 +13,6 @@ use pinfold_testkit::http::{get, request};
 use pinfold_testkit::process::SUPER_DIGEST;
 use serde_json::Value;
 use xtask::build::third_party::start_nginx;
-
-use Level::{Administrator, Operator, Public};
-use User::{Anonymous, Named, Ordinary, Super, WrongPassword};
 
 /// The level of access that a route requires.
 #[derive(Clone, Copy, Debug)]

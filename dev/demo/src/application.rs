@@ -1,19 +1,21 @@
 //! The demo application, which consists of a server, masters, workers and a task submitter.
 
-use crate::corpus::Corpus;
-use crate::counts::{self, Counts};
-use crate::progress::Progress;
-use crate::server::Server;
-use crate::submitter::{ROOT, Submitter};
-use anyhow::{Context, Result};
-use pinfold_client::{Client, Options};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use pinfold_client::{Client, Options};
 use tokio::sync::mpsc::UnboundedReceiver;
 use xtask::build::languages::{self, LANGUAGES, Program};
 use xtask::build::workspace;
 use xtask::processes::{OutputLine, Processes};
 use xtask::step::Steps;
+
+use crate::corpus::Corpus;
+use crate::counts::{self, Counts};
+use crate::progress::Progress;
+use crate::server::Server;
+use crate::submitter::{ROOT, Submitter};
 
 /// Delay between two updates of the application's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -3,12 +3,13 @@
 //! This module also counts the words in each file locally, without the task queue. The demo
 //! compares the workers' results with these counts.
 
-use anyhow::{Context, Result, bail};
-use cargo_metadata::MetadataCommand;
-use serde::{Deserialize, Serialize};
 use std::fs;
 use std::ops::AddAssign;
 use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+use cargo_metadata::MetadataCommand;
+use serde::{Deserialize, Serialize};
 use xtask::build::workspace;
 
 /// The counts that `wc` reports for a file: newlines, runs of non-whitespace bytes, and bytes.

@@ -1,7 +1,8 @@
 //! Reads the progress of the task queue from its znodes.
 
-use crate::submitter::ROOT;
 use pinfold_client::{Client, Error};
+
+use crate::submitter::ROOT;
 
 /// The number of tasks in each state, and the number of workers.
 #[derive(Debug, Clone, Copy, Default)]

@@ -1,9 +1,11 @@
 //! Kills the leading master, a busy worker and the server, and measures each recovery.
 
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+
 use crate::application::Application;
 use crate::counts;
-use anyhow::{Result, ensure};
-use std::time::{Duration, Instant};
 
 /// The demo fails if a recovery takes longer than this.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);

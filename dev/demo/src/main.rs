@@ -9,13 +9,14 @@ mod report;
 mod server;
 mod submitter;
 
+use std::path::PathBuf;
+use std::process::ExitCode;
+
 use anyhow::{Result, ensure};
 use application::{Application, Programs};
 use clap::Parser;
 use corpus::Corpus;
 use report::Report;
-use std::path::PathBuf;
-use std::process::ExitCode;
 
 /// The number of files to sample from the default directories.
 const DEFAULT_TASKS: usize = 3000;

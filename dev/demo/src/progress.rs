@@ -1,8 +1,9 @@
 //! Prints the demo's progress to standard error.
 
-use crate::counts::Counts;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
+
+use crate::counts::Counts;
 
 /// A status line that updates in place on a terminal. Elsewhere it is printed every two seconds.
 pub(crate) struct Progress {

@@ -1,14 +1,16 @@
 //! Verifies the result of the demo. Each task must have exactly one result, and that result must
 //! match the word count that was computed locally.
 
+use std::collections::{BTreeMap, HashSet};
+use std::fmt;
+
+use anyhow::{Context, Result};
+use pinfold_recipes::{TaskId, TaskQueue};
+
 use crate::application::Application;
 use crate::corpus::{Corpus, Count};
 use crate::kills::Kills;
 use crate::submitter::{BATCH_SIZE, ROOT};
-use anyhow::{Context, Result};
-use pinfold_recipes::{TaskId, TaskQueue};
-use std::collections::{BTreeMap, HashSet};
-use std::fmt;
 
 /// The result of the demo.
 #[derive(Default, serde::Serialize)]

@@ -1,11 +1,12 @@
 //! The demo's server, which restarts on the same port and data.
 
-use anyhow::Result;
-use pinfold_process::{ServerProcess, free_port};
 use std::fs::File;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
+
+use anyhow::Result;
+use pinfold_process::{ServerProcess, free_port};
 
 /// A running server. Dropping the value kills it.
 pub(crate) struct Server {

@@ -1,11 +1,12 @@
 //! Submits one task per file, in batches.
 
-use crate::corpus::Corpus;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
 use pinfold_recipes::{TaskId, TaskQueue};
 use tokio::task::JoinHandle;
+
+use crate::corpus::Corpus;
 
 /// The root znode of the task queue.
 pub(crate) const ROOT: &str = "/demo";

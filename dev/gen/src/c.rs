@@ -14,8 +14,9 @@ mod session;
 mod status;
 mod wrapper;
 
-use crate::Outputs;
 use pinfold_glue::api::Kind;
+
+use crate::Outputs;
 
 /// Returns the generated Rust sources of the C crate, and the C++ wrapper.
 pub(super) fn outputs() -> Outputs {

@@ -5,9 +5,11 @@
 mod defaults;
 mod names;
 
-use crate::Outputs;
-use pinfold_glue::api::{API, Arg, Default, Kind, Operation, Recipe, RecordType};
 use std::path::PathBuf;
+
+use pinfold_glue::api::{API, Arg, Default, Kind, Operation, Recipe, RecordType};
+
+use crate::Outputs;
 
 const CLIENT: &str = include_str!("calls/client.md.in");
 const RECIPES: &str = include_str!("calls/recipes.md.in");

@@ -2,11 +2,13 @@
 //!
 //! The prose is in the template `commands.md.in`. The rest is the text of `--help`.
 
-use crate::Outputs;
-use clap::builder::StyledStr;
-use clap::{Arg, Command};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+
+use clap::builder::StyledStr;
+use clap::{Arg, Command};
+
+use crate::Outputs;
 
 const TEMPLATE: &str = include_str!("commands.md.in");
 

@@ -2,10 +2,12 @@
 //!
 //! The introduction is the template `errors.md.in`. The table of codes comes from the API table.
 
-use crate::Outputs;
+use std::path::PathBuf;
+
 use pinfold_glue::Outcome;
 use pinfold_glue::api::{API, ErrorCode};
-use std::path::PathBuf;
+
+use crate::Outputs;
 
 const INTRODUCTION: &str = include_str!("errors.md.in");
 

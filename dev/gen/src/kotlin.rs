@@ -4,10 +4,12 @@
 mod operations;
 mod records;
 
-use crate::Outputs;
-use pinfold_glue::api::{API, Arg, Default, Enum, Kind, OWNERSHIP};
 use std::fmt::Write;
 use std::path::Path;
+
+use pinfold_glue::api::{API, Arg, Default, Enum, Kind, OWNERSHIP};
+
+use crate::Outputs;
 
 const PACKAGE_DIR: &str = "kotlin/src/main/kotlin/pinfold";
 const WIDTH: usize = 100;

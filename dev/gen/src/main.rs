@@ -17,9 +17,10 @@ mod readme;
 mod settings;
 mod version;
 
-use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::ExitCode;
+
+use anyhow::{Result, ensure};
 use xtask::build::workspace;
 use xtask::{files, step};
 

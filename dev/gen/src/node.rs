@@ -1,12 +1,14 @@
 //! Generates the Node package's error codes, enumerations, options and records from the API table,
 //! along with the fault injection methods of its embedded server.
 
-use crate::Outputs;
+use std::fmt::Write;
+use std::path::PathBuf;
+
 use pinfold_glue::api::{
     API, Arg, Default, Enum, FieldType, Kind, OWNERSHIP, OptionSet, RecordType,
 };
-use std::fmt::Write;
-use std::path::PathBuf;
+
+use crate::Outputs;
 
 const FILE: &str = "node/src/vocabulary.ts";
 const CONTROLS: &str = "node/src/controls.ts";

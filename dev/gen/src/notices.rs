@@ -2,14 +2,16 @@
 //!
 //! The file is committed, so that a build from source can package it without any further tool.
 
-use crate::Outputs;
-use anyhow::Result;
-use cargo_metadata::{MetadataCommand, Package};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+
+use anyhow::Result;
+use cargo_metadata::{MetadataCommand, Package};
 use xtask::build::target::Target;
 use xtask::build::workspace;
 use xtask::step;
+
+use crate::Outputs;
 
 /// The crates that are linked into packages.
 const ROOTS: &[&str] =

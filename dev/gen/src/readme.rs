@@ -6,10 +6,12 @@
 //!   `[readme` and `readme]`, only the part between them is copied.
 //! - `PATH#NAME`, which copies the part of that file between `[readme NAME` and `readme]`.
 
-use crate::Outputs;
 use std::fs;
 use std::path::{Path, PathBuf};
+
 use xtask::build::workspace;
+
+use crate::Outputs;
 
 pub(crate) fn outputs() -> Outputs {
     let files = workspace::files().unwrap_or_default();

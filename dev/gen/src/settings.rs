@@ -3,11 +3,13 @@
 //! The prose is in the template `settings.md.in`. The tables come from the server's
 //! `config::reference` module, whose tests compare them with the parser.
 
-use crate::Outputs;
+use std::path::PathBuf;
+
 use pinfold_server::config::reference::{
     DEFAULTS_WITHOUT_FILE, IGNORED, REJECTED, SILENTLY_IGNORED, SettingDoc, TOPICS, Topic,
 };
-use std::path::PathBuf;
+
+use crate::Outputs;
 
 const TEMPLATE: &str = include_str!("settings.md.in");
 

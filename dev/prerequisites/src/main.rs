@@ -1,8 +1,9 @@
 //! The entry point of `cargo x`. It reports missing tools, and then builds and starts `dev/x`.
 
-use pinfold_prerequisites::{PYTHON_VENV, cargo, check, is_ci, root};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
+
+use pinfold_prerequisites::{PYTHON_VENV, cargo, check, is_ci, root};
 
 const NODE: &[&str] = &["node", "npm"];
 

@@ -1,10 +1,11 @@
 //! Allocates ports to tests that run side by side, in one process or in several.
 
-use rustix::net::{AddressFamily, SocketType, sockopt};
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::ops::Range;
 use std::sync::Mutex;
+
+use rustix::net::{AddressFamily, SocketType, sockopt};
 
 const FIRST_PORT: u16 = 20_000;
 const BLOCK_SIZE: u16 = 25;
@@ -68,8 +69,9 @@ fn probe(port: u16) -> rustix::io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Allocator, BLOCK_SIZE};
     use std::collections::BTreeSet;
+
+    use super::{Allocator, BLOCK_SIZE};
 
     #[test]
     fn allocators_that_start_at_the_same_block_share_no_port() {

@@ -16,10 +16,9 @@ mod watches;
 mod writes;
 
 use bytes::Bytes;
-use pinfold_state::{Applied, Body, Entry, Outcome, StateMachine, TreeEventKind};
-
 use consensus::Consensus;
 use outcomes::Outcomes;
+use pinfold_state::{Applied, Body, Entry, Outcome, StateMachine, TreeEventKind};
 use recipes::RecipeChecks;
 use reference_model::ReferenceModel;
 use sessions::Sessions;

@@ -9,6 +9,8 @@ mod slow_disks;
 
 use std::collections::BTreeMap;
 
+use damage::PlannedDamage;
+use injection::FollowUp;
 use pinfold_state::Snapshot;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
@@ -25,8 +27,6 @@ use crate::world::network::{Host, HostId, Network};
 use crate::world::phase::{CurrentPhase, Phase};
 use crate::world::server::Server;
 use crate::{CrashKind, Random};
-use damage::PlannedDamage;
-use injection::FollowUp;
 
 /// The host ID of the operator's machine, which also runs the probes.
 const OPERATOR: HostId = 99;

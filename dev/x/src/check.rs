@@ -3,15 +3,16 @@
 mod linters;
 mod macos;
 
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use clap::ValueEnum;
 pub(crate) use linters::FRAMEWORK_SOURCES;
 
 use crate::build::{cache, workspace};
 use crate::step::{self, Steps};
 use crate::{tidy, tools};
-use anyhow::{Context, Result, ensure};
-use clap::ValueEnum;
-use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
 
 /// The targets that clippy checks. `--all-targets` would also select the unit tests of targets that
 /// set `test = false`, which do not compile without warnings.

@@ -1,9 +1,10 @@
 //! The command line of `cargo x`.
 
-use crate::build::{capi, console, docs, kotlin, node, python};
-use crate::{check, environment, examples, fuzz, guides, packages, test, tools};
 use anyhow::Result;
 use clap::{Parser, Subcommand};
+
+use crate::build::{capi, console, docs, kotlin, node, python};
+use crate::{check, environment, examples, fuzz, guides, packages, test, tools};
 
 /// Build, check, test and package Pinfold
 #[derive(Parser)]

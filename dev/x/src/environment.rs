@@ -1,10 +1,11 @@
 //! Prepares the environment that builds, tests and the demo inherit.
 
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
 use anyhow::{Context, Result};
 use pinfold_process::environment::production_variables;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::os::unix::process::CommandExt;
-use std::process::Command;
 
 /// The limit on open files for the tests. The default of macOS is 256, and this is its maximum.
 const OPEN_FILES: u64 = 10_240;
@@ -31,8 +32,9 @@ pub(crate) fn prepare() -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use crate::build::workspace;
     use pinfold_process::environment::is_production;
+
+    use crate::build::workspace;
 
     #[test]
     fn every_variable_of_the_command_line_counts_as_a_production_variable() {

@@ -1,10 +1,12 @@
 //! `cargo x test examples`: runs each example in each language and checks its output.
 
+use std::process::Command;
+
+use anyhow::Result;
+
 use crate::build::languages::{self, LANGUAGES};
 use crate::build::{kotlin, node, workspace};
 use crate::{files, step};
-use anyhow::Result;
-use std::process::Command;
 
 /// Run the programs in examples/ and compare their output with expected.txt
 #[derive(clap::Args)]

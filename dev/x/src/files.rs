@@ -1,13 +1,15 @@
 //! File system operations for build outputs.
 
-use crate::step;
-use anyhow::Result;
-use fs_err as fs;
 use std::ffi::OsStr;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
+use crate::step;
 
 /// Returns the sorted paths of the entries in `dir` whose names end with `suffix`.
 pub(crate) fn list(dir: &Path, suffix: &str) -> Result<Vec<PathBuf>> {

@@ -4,12 +4,14 @@
 //! unstable flags on a stable toolchain. Each run starts with the generated and the committed seed
 //! inputs of dev/fuzz, plus the inputs that earlier runs added to `target/fuzz/corpus`.
 
-use crate::build::{cache, workspace};
-use crate::step::{self, Steps};
-use anyhow::{Context, Result};
-use clap::builder::PossibleValuesParser;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result};
+use clap::builder::PossibleValuesParser;
+
+use crate::build::{cache, workspace};
+use crate::step::{self, Steps};
 
 const TARGETS: [&str; 8] =
     ["config", "entry", "jute", "log", "replication", "replies", "requests", "session"];

@@ -8,13 +8,15 @@ mod operations;
 mod programs;
 pub(crate) mod quick_start;
 
-use crate::build::{capi, kotlin, languages, node, python, workspace};
-use crate::step;
-use anyhow::{Result, bail};
-use pinfold_process::ServerProcess;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::{Result, bail};
+use pinfold_process::ServerProcess;
 use tempfile::TempDir;
+
+use crate::build::{capi, kotlin, languages, node, python, workspace};
+use crate::step;
 
 /// Run the programs from the guides, and compare calls of other clients with their Pinfold versions
 #[derive(clap::Args)]

@@ -29,22 +29,23 @@ pub(crate) mod toolchain;
 mod trial;
 mod wheel;
 
-use crate::build::target::{OperatingSystem, Target};
-use crate::build::workspace;
-use crate::files;
-use crate::step::{self, Steps};
-use anyhow::{Context, Result, anyhow, ensure};
-use clap::ValueEnum;
-use clap::builder::PossibleValuesParser;
-use fs_err as fs;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use toolchain::Build;
 
+use anyhow::{Context, Result, anyhow, ensure};
+use clap::ValueEnum;
+use clap::builder::PossibleValuesParser;
+use fs_err as fs;
+use toolchain::Build;
 pub(crate) use toolchain::CRATES;
+
+use crate::build::target::{OperatingSystem, Target};
+use crate::build::workspace;
+use crate::files;
+use crate::step::{self, Steps};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

@@ -1,7 +1,8 @@
 //! Runs a scenario that starts processes, and cleans up after a signal.
 
-use anyhow::{Context, Result, bail};
 use std::path::Path;
+
+use anyhow::{Context, Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The error that [`run`] returns after SIGINT or SIGTERM.

@@ -3,7 +3,6 @@
 //! `cargo x test` runs each of its parts as a child process. A child appends its test counts and
 //! skipped checks to the file named by `PINFOLD_REPORT`, and the parent prints the totals.
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::fmt::Display;
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader, Write};
@@ -12,6 +11,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 
+use anyhow::{Context, Result, anyhow, bail, ensure};
 pub use pinfold_prerequisites::{find_on_path, is_ci};
 
 /// The environment variable that holds the path of the report file.

@@ -10,16 +10,18 @@ mod parts;
 mod progress;
 pub mod tally;
 
-use crate::build::{cache, workspace};
-use crate::step::{self, Report};
-use anyhow::{Result, bail, ensure};
-use parts::{BASIC, EXTENDED, Part, Stage};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail, ensure};
+use parts::{BASIC, EXTENDED, Part, Stage};
+
+use crate::build::{cache, workspace};
+use crate::step::{self, Report};
 
 const EXAMPLES: &str = "\
 To run a single test, name its part and pass a filter after `--`:

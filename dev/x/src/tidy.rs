@@ -8,9 +8,10 @@ mod lock_files;
 mod shell_blocks;
 mod sources;
 
+use anyhow::{Context, Result};
+
 use crate::build::docs;
 use crate::step;
-use anyhow::{Context, Result};
 
 /// Runs all rules. The error lists every violation with its file and line.
 pub(crate) fn check() -> Result<()> {

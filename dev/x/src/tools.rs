@@ -1,12 +1,14 @@
 //! Builds and starts the server and the test harnesses, which parse their own arguments.
 
-use crate::build::{node, workspace};
-use crate::step;
-use anyhow::{Context, Result};
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::build::{node, workspace};
+use crate::step;
 
 #[derive(clap::Args)]
 #[command(disable_help_flag = true)]

@@ -23,9 +23,8 @@ pub(crate) mod zookeeper;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, Subcommand};
-
 pub(crate) use backup::{BACKUP_HELP, BACKUP_USAGE, Backup};
+use clap::{Args, Subcommand};
 pub(crate) use output::OfflineError;
 use output::Output;
 pub(crate) use restore::{RESTORE_HELP, Restore};

@@ -9,12 +9,12 @@ use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 
 use clap::Args;
+use image::ImageVariables;
 use pinfold_server::{Config, Server, ServerError};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::output::LogOptions;
-use image::ImageVariables;
 
 /// The environment variables that ZooKeeper's scripts use for Java system properties. Pinfold reads
 /// these variables too.

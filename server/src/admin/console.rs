@@ -13,18 +13,17 @@ mod writes;
 
 use std::sync::Arc;
 
+use history::History;
+use holders::HolderQuery;
 use hyper::body::Incoming;
 use hyper::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, StatusCode};
-use serde_json::{Value, json};
-use tokio::sync::Semaphore;
-
-use history::History;
-use holders::HolderQuery;
 use permissions::{ConsoleUser, Scope};
 use queues::throughput::Throughput;
 pub(super) use queues::{CallerTree, ServeLocal};
 use queues::{QueueQuery, actions, jobs};
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
 
 use super::access::Caller;
 use super::body;

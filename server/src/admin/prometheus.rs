@@ -12,6 +12,10 @@ use std::io;
 use std::sync::Arc;
 
 use pinfold_system::internal::lock;
+use queues::QueueMetrics;
+pub(crate) use recipes::RecipeMetrics;
+pub(crate) use resources::Certificates;
+use resources::ResourceMetrics;
 
 use super::four_letter::READ_ONLY;
 use super::metrics::{self, Value};
@@ -19,10 +23,6 @@ use super::process;
 use crate::shared::Shared;
 use crate::statistics::Quantiles;
 use crate::statistics::exposition::{Exposition, Family};
-use queues::QueueMetrics;
-pub(crate) use recipes::RecipeMetrics;
-pub(crate) use resources::Certificates;
-use resources::ResourceMetrics;
 
 /// The upper bounds of the histogram buckets, in milliseconds.
 const BOUNDS_MS: [u64; 13] = [1, 2, 5, 10, 20, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];

@@ -258,8 +258,9 @@ fn read(fs: &dyn FileSystem, path: &Path) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use pinfold_storage::OsFileSystem;
+
+    use super::*;
 
     #[test]
     fn own_id_is_read_from_myid() {

@@ -6,10 +6,10 @@
 
 mod entries;
 
-use crate::config::{Config, Settings};
+pub use entries::{DEFAULTS_WITHOUT_FILE, REJECTED, SILENTLY_IGNORED, TOPICS};
 
 pub use crate::config::origins::IGNORED;
-pub use entries::{DEFAULTS_WITHOUT_FILE, REJECTED, SILENTLY_IGNORED, TOPICS};
+use crate::config::{Config, Settings};
 
 /// A titled group of related settings.
 #[derive(Debug)]

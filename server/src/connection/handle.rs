@@ -11,7 +11,10 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+pub(crate) use allowance::MAX_SMALL_DATA;
 use bytes::BytesMut;
+use output::{Buffer, MAX_INLINE_BYTES};
+pub(crate) use output::{Output, Sink, Writer, write_now};
 use pinfold_proto::Id;
 use pinfold_system::internal::lock;
 use tokio::sync::Notify;
@@ -22,9 +25,6 @@ use crate::connection::budget::Charge;
 use crate::connection::request::{Ordered, Unlogged};
 use crate::connection::session_clock::Activity;
 use crate::statistics::{Statistics, Traffic};
-pub(crate) use allowance::MAX_SMALL_DATA;
-use output::{Buffer, MAX_INLINE_BYTES};
-pub(crate) use output::{Output, Sink, Writer, write_now};
 
 /// The estimated size of a read response in bytes, used until an actual size is known.
 const INITIAL_RESPONSE_ESTIMATE: usize = 16 << 10;

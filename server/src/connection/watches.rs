@@ -6,12 +6,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+pub(super) use missed::MissedChanges;
 use pinfold_proto::internal::EventData;
 use pinfold_proto::{AddWatchMode, WatcherType};
 use pinfold_state::{TreeEvent, TreeEventKind};
 use smallvec::SmallVec;
-
-pub(super) use missed::MissedChanges;
 
 /// The flag for a one-shot watch.
 const STANDARD: u8 = 1;
@@ -379,9 +378,10 @@ fn wanted_data(modes: u8) -> Option<EventData> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use AddWatchMode::{Persistent, PersistentRecursive};
     use TreeEventKind::{ChildrenChanged, Created, DataChanged, Deleted};
+
+    use super::*;
 
     fn fire(table: &mut WatchTable, kind: TreeEventKind, path: &str) -> Vec<Watcher> {
         let event = TreeEvent { kind, path: path.into(), zxid: 1, acl: Arc::default() };

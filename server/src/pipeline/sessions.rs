@@ -10,6 +10,7 @@ use std::time::Duration;
 use pinfold_proto::{ErrorCode, OpCode};
 use pinfold_replication::NodeId;
 use pinfold_state::{Applied, Body, Entry, Outcome, zookeeper};
+use queue_counters::QueueCounters;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -25,7 +26,6 @@ use crate::pipeline::queue::Owner;
 use crate::pipeline::renewals::RENEWAL_INTERVAL;
 use crate::shared::Shared;
 use crate::statistics::ResponseInfo;
-use queue_counters::QueueCounters;
 
 /// The lateness of a check from which the server counts as having stood still.
 const MIN_STALL_MS: i64 = 250;

@@ -2,10 +2,11 @@
 //!
 //! Codes that ZooKeeper defines keep ZooKeeper's numbers. Pinfold's own codes are -1000 and below.
 
+use pinfold_client::{self as client, ErrorKind};
+
 use super::ErrorCode;
 use crate::Error;
 use crate::Outcome::{self, MaybeApplied, NotApplied, SessionOver};
-use pinfold_client::{self as client, ErrorKind};
 
 impl ErrorCode {
     /// Returns the usual outcome of an error with this code. [`ErrorCode::other_outcomes`] lists

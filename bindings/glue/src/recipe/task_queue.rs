@@ -16,6 +16,7 @@ use pinfold_recipes::{
 use serde::Deserialize;
 use serde::de::value::MapDeserializer;
 use serde_json::Value as Json;
+use subscription::{Source, Subscription, progress_event};
 
 use super::{Recipes, not_implemented};
 use crate::api::{API, Kind};
@@ -24,7 +25,6 @@ use crate::error::code;
 use crate::template::job_batch;
 use crate::value::{Field, Record};
 use crate::{Error, Value};
-use subscription::{Source, Subscription, progress_event};
 
 impl Recipes {
     pub(super) async fn run_task_queue(

@@ -1,9 +1,10 @@
 //! Checks that `docs/reference/errors.md` documents the correct outcome for each error. The tests
 //! compare the documented outcomes with errors from a real client.
 
+use std::time::Duration;
+
 use pinfold_glue::api::API;
 use pinfold_glue::{Argument, Client, Error, Op, Options, Outcome, Request, Server, ServerOptions};
-use std::time::Duration;
 
 const LONG: Option<Duration> = Some(Duration::from_secs(30));
 

@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 use pinfold_proto::{ErrorCode, WatcherType};
+use tokio::time::Instant;
 
 use crate::shared::{Call, Completion};
 use crate::watches::emulated::Probe;

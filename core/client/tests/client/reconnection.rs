@@ -6,7 +6,6 @@ use pinfold_client::{
     Acl, AddWatchMode, Client, CreateMode, ErrorCode, EventKind, Options, Outcome, SessionState,
     SessionToken,
 };
-
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
 

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use pinfold_client::{Acl, Client, CreateMode, Error, ErrorKind, Options, Tls, Verify};
 use pinfold_server::embedded::Server;
+use pinfold_testkit::certificates::{Authority, self_signed, store, write};
 use tempfile::TempDir;
 
 use crate::{options, short_timeout_options};
-use pinfold_testkit::certificates::{Authority, self_signed, store, write};
 
 /// Starts a TLS server that presents `server_cert` and trusts client certificates issued by
 /// `trusted`.

@@ -7,19 +7,19 @@ mod heads;
 mod reads;
 mod transfers;
 
+pub(crate) use batches::{Batcher, Batches, batch_limit};
 use futures::future::{FutureExt, join_all};
+pub(crate) use heads::HeadReader;
 use pinfold_client::ErrorCode::QuotaExceeded;
 use pinfold_client::{Client, Error, MultiOp, Pending, ReadOp, ReadResult};
-
-use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::none_if_missing;
-pub(crate) use batches::{Batcher, Batches, batch_limit};
-pub(crate) use heads::HeadReader;
 pub(crate) use reads::{Reads, ReplySize};
 pub(crate) use transfers::{
     PendingWrite, get, get_estimated, get_sized, has_unsent_in_order, is_paced, multi,
     multi_in_order,
 };
+
+use crate::base::session::{ErrorClass, classify};
+use crate::base::znode::none_if_missing;
 
 /// The preferred number of concurrent reads in a [`Reads`].
 const MAX_READS_IN_FLIGHT: usize = 256;

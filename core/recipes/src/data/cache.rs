@@ -20,17 +20,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use activity::Activity;
 use bytes::Bytes;
 use pinfold_client::{Client, Error, SessionState, Stat};
 use pinfold_system::internal::lock;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
+use updater::Updater;
 
 use crate::base::retry::Backoff;
 use crate::base::session::{invalid_argument, log_stopped};
 use crate::base::znode::poll_stat;
-use activity::Activity;
-use updater::Updater;
 
 /// The number of extra pending events that the cache allows before pruning obsolete events.
 const PRUNE_SLACK: usize = 64;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use pinfold_client::internal::has_pending_calls;
 use pinfold_client::{Client, Error, SessionState, Stat, Watch};
+use read::{Content, Part, Reading, Version};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -17,7 +18,6 @@ use crate::base::retry::Backoff;
 use crate::base::session::{invalid_argument, log_stopped};
 use crate::base::znode::poll_stat;
 use crate::data::cache::CachedNode;
-use read::{Content, Part, Reading, Version};
 
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(400);
 /// How often a view checks whether the calls that its callback has left behind are answered.

@@ -23,18 +23,14 @@ mod task;
 mod workers;
 mod workflow;
 
-use bytes::Bytes;
-use pinfold_client::{Error, ErrorCode, Stat, path};
-
-pub use crate::tasks::model::selection::JobSelection;
-pub use crate::tasks::model::selection::text::{SearchScope, TextSearch};
-pub use crate::tasks::model::state::JobState;
 pub use backlog::{BacklogCount, BacklogView};
+use bytes::Bytes;
 pub use jobs::{JobCounts, JobFilter, JobReader, JobView};
 pub use keyed::KeyedTask;
 pub use listing::{TaskFilter, TaskPage};
 pub use load::QueueLoad;
 pub use overview::Overview;
+use pinfold_client::{Error, ErrorCode, Stat, path};
 pub use schedules::ScheduleView;
 pub use search::{JobIds, JobPage, JobQuery};
 pub use summary::{QueueSummary, QueueTotals};
@@ -46,6 +42,9 @@ pub use workflow::WorkflowView;
 
 use crate::base::session::invalid_argument;
 use crate::tasks::layout::Layout;
+pub use crate::tasks::model::selection::JobSelection;
+pub use crate::tasks::model::selection::text::{SearchScope, TextSearch};
+pub use crate::tasks::model::state::JobState;
 use crate::tasks::model::task::TaskState;
 use crate::tasks::record::TaskId;
 

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::memory::MemoryLog;
 use bytes::Bytes;
 use pinfold_replication::{
     Committed, Consensus, Error, HardState, MembershipChange, MembershipStep, NodeConfig, NodeId,
     Outgoing, RaftNode, Role, commit_notice,
 };
+
+use crate::memory::MemoryLog;
 
 pub(crate) struct Group {
     pub(crate) nodes: BTreeMap<NodeId, RaftNode<MemoryLog>>,

@@ -1,11 +1,12 @@
 //! Tests for a group with a single voter, which is how a standalone server runs.
 
-use crate::memory::MemoryLog;
 use bytes::Bytes;
 use pinfold_replication::{
     Committed, Consensus, Error, LogStore, Membership, MembershipChange, MembershipStep,
     NodeConfig, RaftNode, Role, SnapshotMeta,
 };
+
+use crate::memory::MemoryLog;
 
 fn node(log: &MemoryLog) -> RaftNode<MemoryLog> {
     RaftNode::new(&NodeConfig::new(1), log.clone()).unwrap()

@@ -168,11 +168,12 @@ fn compare(series: &[Series], (baseline, metric, bound): Target) -> Option<Ratio
 
 #[cfg(test)]
 mod tests {
+    use pinfold_bench::Measurement;
+
     use super::super::cluster::Kind;
     use super::super::rows::ROWS;
     use super::super::target::{Baseline, Bound, Metric};
     use super::{Outcome, Series, compare};
-    use pinfold_bench::Measurement;
 
     fn series(system: &str, rates: &[f64]) -> Series {
         let measured = |rate: &f64| Measurement { per_second: *rate, ..Measurement::default() };

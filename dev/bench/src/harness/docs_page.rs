@@ -1,14 +1,16 @@
 //! Generates the chart of docs/reference/performance.md, and the part of that page between
 //! `<!-- bench -->` and `<!-- end bench -->`.
 
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, anyhow};
+use xtask::build::workspace;
+
 use super::chart;
 use super::comparison::Outcome;
 use super::headlines::{self, Figure};
 use super::origin::Origin;
 use super::target::significant;
-use anyhow::{Context, Result, anyhow};
-use std::collections::BTreeSet;
-use xtask::build::workspace;
 
 const PAGE: &str = "docs/reference/performance.md";
 /// The chart's file, which is in the same directory as the page.

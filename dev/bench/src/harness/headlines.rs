@@ -58,11 +58,12 @@ pub(super) fn figures(outcomes: &[Outcome]) -> Result<Vec<Figure<'_>>> {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use pinfold_bench::Measurement;
+
     use super::super::comparison::Series;
     use super::super::origin::Origin;
     use super::super::rows::{ROWS, Row};
     use super::{Outcome, figures, shows};
-    use pinfold_bench::Measurement;
 
     /// Returns the outcomes of the page's rows. Pinfold's rate is three times each baseline's.
     pub(in super::super) fn outcomes() -> Vec<Outcome> {

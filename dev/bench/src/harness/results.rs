@@ -1,10 +1,12 @@
 //! The JSON results file, which can accumulate the rows of several partial runs.
 
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+
 use super::comparison::{Outcome, Series};
 use super::origin::Origin;
 use super::rows::ROWS;
-use anyhow::{Context, Result};
-use std::path::PathBuf;
 
 /// The part of an [`Outcome`] that is saved to the file. Ratios are not saved. They are recomputed
 /// from the current targets when the file is loaded.

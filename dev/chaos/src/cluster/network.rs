@@ -3,13 +3,14 @@
 //! Each host has its own `0.0.0.0`, `localhost` and ports, like a real machine. The namespaces are
 //! anonymous, so the kernel removes them with their last process even if the harness is killed.
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::ops::RangeInclusive;
 use std::os::fd::AsRawFd;
 use std::process::{Command, Stdio};
 use std::thread;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use xtask::step;
 
 /// A private network whose hosts are numbered from 1.
@@ -112,8 +113,9 @@ fn enter(_: &File) -> Result<()> {
 
 #[cfg(target_os = "linux")]
 fn enter(namespace: &File) -> Result<()> {
-    use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
     use std::os::fd::AsFd;
+
+    use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
         .context("cannot enter a network namespace")

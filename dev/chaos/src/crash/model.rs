@@ -1,11 +1,12 @@
 //! A model of one session's writes. The model determines which states are valid after a crash.
 
-use anyhow::{Result, bail, ensure};
-use fastrand::Rng;
-use pinfold_client::Stat;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::mem::take;
+
+use anyhow::{Result, bail, ensure};
+use fastrand::Rng;
+use pinfold_client::Stat;
 
 /// The typical number of znodes per session. When a session has this many znodes, a create is as
 /// likely as a delete.

@@ -1,17 +1,19 @@
 //! A session that pipelines writes and verifies them after a crash.
 
-use super::model::{Change, Model, Reply, Totals};
-use crate::harness::{SERVING_TIMEOUT, connect};
-use anyhow::{Context, Result, ensure};
-use fastrand::Rng;
-use pinfold_client::{
-    Acl, Client, CreateMode, Error, ErrorCode, MultiOp, MultiResult, Outcome, SessionState,
-};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use fastrand::Rng;
+use pinfold_client::{
+    Acl, Client, CreateMode, Error, ErrorCode, MultiOp, MultiResult, Outcome, SessionState,
+};
+
+use super::model::{Change, Model, Reply, Totals};
+use crate::harness::{SERVING_TIMEOUT, connect};
 
 /// The session timeout, which is long enough for every session to outlive a restart.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);

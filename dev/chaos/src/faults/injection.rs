@@ -2,15 +2,17 @@
 //!
 //! Each fault is repaired before the next one begins, so faults never add up to a lost quorum.
 
-use crate::cluster::Cluster;
-use crate::harness::{SESSION_TIMEOUT, connect, wait_for};
+use std::ops::Range;
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use fastrand::Rng;
 use pinfold_client::{Acl, Client, CreateMode};
-use std::ops::Range;
-use std::time::Duration;
 use tokio::time::sleep;
+
+use crate::cluster::Cluster;
+use crate::harness::{SESSION_TIMEOUT, connect, wait_for};
 
 /// Maximum time that a server may keep running after its disk becomes full.
 const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(30);

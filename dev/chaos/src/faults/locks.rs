@@ -4,13 +4,15 @@
 //! for as long as it can, so that every fault meets a holder. A rival that can use any server waits
 //! for the lock, and hands it back at once.
 
-use crate::cluster::Cluster;
-use crate::harness::connect;
-use anyhow::Result;
-use pinfold_recipes::{Hold, Lock};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
+
+use anyhow::Result;
+use pinfold_recipes::{Hold, Lock};
 use tokio::task::JoinSet;
+
+use crate::cluster::Cluster;
+use crate::harness::connect;
 
 /// The shortest timeout that the servers allow, so that most faults outlast it.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(4);

@@ -6,17 +6,19 @@
 
 mod application;
 
-use super::Args;
-use crate::cluster::{Cluster, Config};
-use crate::harness::{SERVING_TIMEOUT, SESSION_TIMEOUT, connect, wait_for};
-use anyhow::{Context, Result, ensure};
-use application::{Application, Counts};
-use pinfold_client::Client;
-use pinfold_recipes::{LeaderElection, Lock};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fmt, fs};
+
+use anyhow::{Context, Result, ensure};
+use application::{Application, Counts};
+use pinfold_client::Client;
+use pinfold_recipes::{LeaderElection, Lock};
+
+use super::Args;
+use crate::cluster::{Cluster, Config};
+use crate::harness::{SERVING_TIMEOUT, SESSION_TIMEOUT, connect, wait_for};
 
 /// Snapshots are as frequent as the size of the data allows.
 const SETTINGS: &str = "tickTime=2000\nsnapCount=1000\n4lw.commands.whitelist=*\n";

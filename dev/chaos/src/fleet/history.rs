@@ -22,10 +22,11 @@
 //! | `lapse WORKER LINE` | harness | The worker has lost touch with the servers since `LINE`. |
 //! | `note TEXT` | harness | An event that excuses nothing, for the reader. |
 
-use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
+
+use anyhow::{Context, Result, bail};
 
 /// The number of a line in the ledger, starting at 1.
 pub(super) type Line = usize;

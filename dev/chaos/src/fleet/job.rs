@@ -3,14 +3,16 @@
 //! The handlers in `programs/fleet.*` take two arguments: the job's terms, which they copy into
 //! their `start` line, and a [`Script`].
 
-use super::judge::max_steps_to_start;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
 use bytes::Bytes;
 use fastrand::Rng;
 use pinfold_recipes::{KeyLimit, KeyUntil, TaskOptions};
 use serde::Serialize;
 use serde_json::json;
-use std::ops::RangeInclusive;
-use std::time::Duration;
+
+use super::judge::max_steps_to_start;
 
 /// The duration of a tick for which a handler sleeps.
 const TICK_MS: u32 = 50;

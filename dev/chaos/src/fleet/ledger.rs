@@ -3,12 +3,14 @@
 //! Every process appends whole lines with `O_APPEND`, so the file orders all events without a
 //! clock. [`History`] describes the lines.
 
-use super::history::History;
-use anyhow::{Context, Result};
 use std::cell::{Ref, RefCell};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
+
+use anyhow::{Context, Result};
+
+use super::history::History;
 
 /// The harness's handle to the ledger.
 pub(super) struct Ledger {

@@ -3,11 +3,8 @@
 //! The operator makes one call at a time and never abandons one, so its calls take effect in the
 //! order of their lines.
 
-use super::history::History;
-use super::job::NewJob;
-use super::ledger::Ledger;
-use crate::cluster::Cluster;
-use crate::harness::{POLL_INTERVAL, SERVING_TIMEOUT, SESSION_TIMEOUT, connect};
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use pinfold_client::{Client, Error};
@@ -15,8 +12,13 @@ use pinfold_recipes::{
     Cause, Overlap, PurgeOptions, ScheduleDefinition, Schedules, TaskId, TaskQueue, TaskState,
     TaskStatus,
 };
-use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
+
+use super::history::History;
+use super::job::NewJob;
+use super::ledger::Ledger;
+use crate::cluster::Cluster;
+use crate::harness::{POLL_INTERVAL, SERVING_TIMEOUT, SESSION_TIMEOUT, connect};
 
 const ROOT: &str = "/fleet";
 const SCHEDULES: [&str; 2] = ["a", "b"];

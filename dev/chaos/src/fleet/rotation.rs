@@ -1,22 +1,24 @@
 //! Runs jobs while every certificate and both authorities are replaced, in the order of
 //! docs/servers/security.md, and then restarts the servers in turn.
 
+use std::cell::Cell;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use pinfold_client::{Acl, Client, CreateMode, Options, Perms, Tls};
+use pinfold_recipes::TaskQueue;
+use pinfold_testkit::ServerProcess;
+use pinfold_testkit::certificates::{Authority, write};
+use tokio::time::{sleep, timeout};
+use xtask::build::languages::Program;
+
 use super::LANGUAGES;
 use super::job::NewJob;
 use super::ledger::Ledger;
 use super::supervisor::work_command;
 use crate::cluster::{Cluster, Config};
 use crate::harness::SERVING_TIMEOUT;
-use anyhow::{Context, Result, ensure};
-use pinfold_client::{Acl, Client, CreateMode, Options, Perms, Tls};
-use pinfold_recipes::TaskQueue;
-use pinfold_testkit::ServerProcess;
-use pinfold_testkit::certificates::{Authority, write};
-use std::cell::Cell;
-use std::path::Path;
-use std::time::Duration;
-use tokio::time::{sleep, timeout};
-use xtask::build::languages::Program;
 
 const ROOT: &str = "/fleet";
 const SUBMITTER: &str = "submitter";

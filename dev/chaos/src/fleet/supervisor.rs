@@ -1,21 +1,23 @@
 //! Runs one `pinfold work` process, stops it, and records its lapses and its exit in the ledger.
 
-use super::history::Line;
-use super::ledger::Ledger;
-use anyhow::{Context, Result, ensure};
-use fastrand::Rng;
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use fastrand::Rng;
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::io;
 use tokio::net::unix::pipe;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use xtask::build::languages::Program;
 use xtask::build::node;
+
+use super::history::Line;
+use super::ledger::Ledger;
 
 /// The messages with which a supervisor reports that its session has or may have expired.
 ///

@@ -3,19 +3,21 @@
 //! Only the supervisor is frozen. If its whole machine froze, handlers could overlap, as
 //! docs/jobs/keys.md warns.
 
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use fastrand::Rng;
+use pinfold_testkit::relay::Relay;
+use rustix::process::Signal;
+use tokio::time::sleep;
+use xtask::build::languages::Program;
+
 use super::history::History;
 use super::ledger::Ledger;
 use super::supervisor::{Supervisor, work_command};
 use crate::cluster::Cluster;
 use crate::harness::SERVING_TIMEOUT;
-use anyhow::{Result, ensure};
-use fastrand::Rng;
-use pinfold_testkit::relay::Relay;
-use rustix::process::Signal;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
-use xtask::build::languages::Program;
 
 /// The values of `--processes` and `--concurrency` from which a supervisor draws its own.
 const SIZES: [(usize, usize); 5] = [(2, 1), (2, 4), (2, 8), (1, 16), (1, 16)];

@@ -4,16 +4,18 @@
 //! editing zoo.cfg. After an operator mistake, a log message must name the problem and the
 //! correctly configured servers must keep serving.
 
-use super::damage;
-use super::deployment::{Deployment, PEER_PORT, ZooCfg, with_timeout, write_with_retry};
-use crate::workload::ROOT;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use pinfold_client::{Acl, CreateMode, MultiOp};
 use pinfold_proto::records::ReconfigRequest;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
+
+use super::damage;
+use super::deployment::{Deployment, PEER_PORT, ZooCfg, with_timeout, write_with_retry};
+use crate::workload::ROOT;
 
 /// A sequence of operator actions and the checks that follow them.
 #[derive(Clone, Debug, ValueEnum)]

@@ -1,12 +1,14 @@
 //! Damages each kind of file under load, and checks that the server repairs itself.
 
-use super::deployment::{Deployment, ZooCfg, with_timeout, write_with_retry};
-use crate::harness::{POLL_INTERVAL, wait_for};
-use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+
+use super::deployment::{Deployment, ZooCfg, with_timeout, write_with_retry};
+use crate::harness::{POLL_INTERVAL, wait_for};
 
 /// The time within which a damaged server must be a voter again.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);

@@ -3,15 +3,17 @@
 //! Servers are addressed by host number. A server's ID (`myid`) is usually its host number, but
 //! some cases move an ID to another host.
 
-use crate::cluster::{CLIENT_PORT, Cluster, network};
-use crate::harness::{POLL_INTERVAL, SESSION_TIMEOUT, connect, wait_for};
-use crate::workload::{ROOT, SessionPolicy, Workload};
-use anyhow::{Context, Result, bail, ensure};
-use fastrand::Rng;
-use pinfold_client::Client;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use fastrand::Rng;
+use pinfold_client::Client;
+
+use crate::cluster::{CLIENT_PORT, Cluster, network};
+use crate::harness::{POLL_INTERVAL, SESSION_TIMEOUT, connect, wait_for};
+use crate::workload::{ROOT, SessionPolicy, Workload};
 
 /// The default peer port.
 pub(super) const PEER_PORT: u16 = 2888;

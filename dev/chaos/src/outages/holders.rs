@@ -28,17 +28,19 @@
 mod judge;
 mod reader;
 
-use crate::harness::wait_for;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, bail};
 use judge::Judge;
 use pinfold_testkit::ServerProcess;
 use reader::Reader;
 use rustix::process::Signal;
-use std::collections::BTreeSet;
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 use xtask::build::languages::Program;
+
+use crate::harness::wait_for;
 
 pub(super) const LANGUAGES: [&str; 3] = ["python", "node", "c"];
 /// The recipes in which every holder must make progress.

@@ -14,13 +14,6 @@
 
 mod judge;
 
-use crate::cluster::{Cluster, Config};
-use crate::harness::{SERVING_TIMEOUT, connect, wait_for};
-use anyhow::{Context, Result, bail, ensure};
-use judge::Judge;
-use pinfold_recipes::ensure_path;
-use pinfold_testkit::ServerProcess;
-use rustix::process::Signal;
 use std::fmt;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -28,7 +21,16 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use judge::Judge;
+use pinfold_recipes::ensure_path;
+use pinfold_testkit::ServerProcess;
+use rustix::process::Signal;
 use xtask::build::languages::Program;
+
+use crate::cluster::{Cluster, Config};
+use crate::harness::{SERVING_TIMEOUT, connect, wait_for};
 
 /// The number of partitions, which the programs also have.
 const PARTITIONS: usize = 64;

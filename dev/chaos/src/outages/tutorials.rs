@@ -3,17 +3,19 @@
 //! The leader in each language suffers each [`Fault`]. A candidate is only stopped while it leads,
 //! so every candidate that has survived a fault must lead again.
 
-use crate::cluster::{Cluster, Config};
-use crate::harness::{SERVING_TIMEOUT, connect, wait_for};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
 use anyhow::{Context, Result, bail, ensure};
 use pinfold_recipes::{LeaderElection, ensure_path};
 use pinfold_testkit::ServerProcess;
 use pinfold_testkit::relay::Relay;
 use rustix::process::Signal;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 use xtask::build::{capi, node, python, workspace};
+
+use crate::cluster::{Cluster, Config};
+use crate::harness::{SERVING_TIMEOUT, connect, wait_for};
 
 /// The server limits the programs' default session timeout to this value.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(3);

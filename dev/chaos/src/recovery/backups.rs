@@ -1,15 +1,17 @@
 //! Runs `backup` and `restore`, and checks that they either refuse or keep their promises.
 
-use crate::site::Site;
-use crate::site::ledger::Position;
-use anyhow::{Context, Result, ensure};
-use serde::{Deserialize, Deserializer, de};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Deserializer, de};
 use xtask::{files, step};
+
+use crate::site::Site;
+use crate::site::ledger::Position;
 
 /// The exit status of a command that has refused its arguments.
 const REFUSED: i32 = 2;

@@ -3,17 +3,19 @@
 //! The holders use the wire protocol directly. Like kazoo and the Java client they set no watch,
 //! and believe in their lock for as long as they can resume their session.
 
-use crate::harness::connect;
-use crate::site::{Site, TIMEOUT};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use pinfold_client::{Error, ErrorCode};
 use pinfold_proto::OpCode;
 use pinfold_proto::records::{ConnectRequest, StatResponse, SyncRequest};
 use pinfold_recipes::{TaskId, TaskQueue, TaskResult};
 use pinfold_testkit::wire::{self, Session};
-use std::collections::BTreeSet;
-use std::time::Duration;
 use tokio::task::JoinSet;
+
+use crate::harness::connect;
+use crate::site::{Site, TIMEOUT};
 
 const QUEUE: &str = "/queue";
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,16 +1,18 @@
 //! Carries out the steps of a sequence on a site.
 
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use xtask::{files, step};
+
 use super::backups::{Folder, Reached};
 use super::live_clients::{LiveClients, Restore};
 use super::plan::{Source, Step};
 use crate::site::ledger::Position;
 use crate::site::{Hosts, Site, member_line};
-use anyhow::{Result, ensure};
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
-use xtask::{files, step};
 
 /// A site, and the backups and copies that its operator has made.
 pub(super) struct Operator {

@@ -5,9 +5,11 @@
 //! only step that may lose writes is [`Step::Rebuild`], whose command has to state the last zxid
 //! that it has kept.
 
-use crate::site::{HOSTS, Hosts};
-use fastrand::Rng;
 use std::fmt;
+
+use fastrand::Rng;
+
+use crate::site::{HOSTS, Hosts};
 
 /// One action of the operator, or one accident.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -235,9 +237,10 @@ impl Model {
 
 #[cfg(test)]
 mod tests {
-    use super::{Plan, Step};
     use std::collections::HashSet;
     use std::mem::discriminant;
+
+    use super::{Plan, Step};
 
     #[test]
     fn every_kind_of_step_is_drawn_with_and_without_reconfig() {

@@ -3,16 +3,18 @@
 //! A test causes the symptom, runs the procedure's blocks in order, and carries out the steps that
 //! the page describes in words. Unless the test records a restore, no write may be lost.
 
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+use pinfold_client::{Acl, Client, CreateMode};
+use xtask::step;
+
 use super::security::PROTECTED;
 use super::terminal::Terminal;
 use crate::harness::connect;
 use crate::site::ledger::Position;
 use crate::site::{Hosts, TIMEOUT};
-use anyhow::{Context, Result, bail, ensure};
-use pinfold_client::{Acl, Client, CreateMode};
-use std::fs;
-use std::path::Path;
-use xtask::step;
 
 const ALL: [usize; 3] = [1, 2, 3];
 const DAMAGED: &str = "is damaged at offset";

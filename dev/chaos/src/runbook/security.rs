@@ -3,13 +3,14 @@
 //! The operator's commands can only use the secure port, and only the operator can read `/`. The
 //! plain port stays open for the site's own clients and checks.
 
-use crate::cluster::network;
-use crate::site::{HOSTS, Site};
+use std::path::Path;
+
 use anyhow::Result;
 use pinfold_testkit::certificates::{Authority, write};
-
-use std::path::Path;
 use xtask::step;
+
+use crate::cluster::network;
+use crate::site::{HOSTS, Site};
 
 const SECURE_PORT: u16 = 2281;
 /// The name of a znode that only one team and the operator can read.

@@ -3,18 +3,20 @@
 //! The hosts have no systemd. `systemctl` is therefore a shell function that prints its arguments
 //! and waits until the harness has started or stopped the server.
 
-use super::page::Section;
-use super::security;
-use crate::harness::{POLL_INTERVAL, wait_for};
-use crate::site::{Hosts, Site, TIMEOUT};
-use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process_group};
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
+
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process_group};
 use xtask::step;
+
+use super::page::Section;
+use super::security;
+use crate::harness::{POLL_INTERVAL, wait_for};
+use crate::site::{Hosts, Site, TIMEOUT};
 
 const PRELUDE: &str = "set -euo pipefail\nsystemctl() { echo \"@systemctl $*\"; read -r; }\n";
 

@@ -1,14 +1,16 @@
 //! Runs several sites at the same time. A site spends most of its time waiting for its servers.
 
-use super::HOSTS;
-use crate::cluster::network::Network;
-use anyhow::{Result, bail};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Instant;
+
+use anyhow::{Result, bail};
 use xtask::scenario::Interrupted;
 use xtask::step;
+
+use super::HOSTS;
+use crate::cluster::network::Network;
 
 /// Calls `test` for each of `items` on up to `jobs` threads, each in its own private network.
 ///

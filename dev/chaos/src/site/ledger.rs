@@ -6,8 +6,9 @@
 //! A restore starts a new *history*, which continues an earlier one from the zxid that the command
 //! has stated. Nothing else may ever lose a write.
 
-use anyhow::{Result, bail};
 use std::collections::{BTreeMap, HashSet};
+
+use anyhow::{Result, bail};
 
 /// The parent of the znodes that the clients create.
 pub(crate) const ROOT: &str = "/ledger";

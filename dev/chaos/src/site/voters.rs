@@ -1,12 +1,14 @@
 //! Compares the voters that the servers report with the voters that Raft has stored on their disks.
 
-use super::{Hosts, Site};
+use std::fs;
+
 use anyhow::{Context, Result, ensure};
 use pinfold_replication::Membership;
 use pinfold_testkit::http;
 use serde_json::Value;
-use std::fs;
 use xtask::step;
+
+use super::{Hosts, Site};
 
 /// The default address of the admin server.
 const ADMIN_ADDRESS: &str = "127.0.0.1:8080";

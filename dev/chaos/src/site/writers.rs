@@ -3,16 +3,18 @@
 //! The clients use the wire protocol directly. The client library would hide a server that rejects
 //! them behind its retries, and would delay every step by its backoff.
 
-use super::ledger::{Ledger, ROOT};
-use anyhow::{Result, anyhow, ensure};
-use pinfold_proto::records::{ConnectRequest, Create2Response, GetChildrenResponse, SyncRequest};
-use pinfold_proto::{ErrorCode, OpCode};
-use pinfold_testkit::wire::{self, Session};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
+
+use anyhow::{Result, anyhow, ensure};
+use pinfold_proto::records::{ConnectRequest, Create2Response, GetChildrenResponse, SyncRequest};
+use pinfold_proto::{ErrorCode, OpCode};
+use pinfold_testkit::wire::{self, Session};
+
+use super::ledger::{Ledger, ROOT};
 
 /// Delay between two writes of a client, unless a check is waiting for its next write. A heavier
 /// load would leave no CPU time for the other sites.

@@ -1,15 +1,17 @@
 //! A client that issues random writes, reads, syncs and watches, and owns one ephemeral znode.
 
-use super::history::Value;
-use super::{QUEUE, REGISTERS, SESSIONS, SessionPolicy, Shared, register_path};
-use crate::harness::{SESSION_TIMEOUT, connect};
-use anyhow::Result;
-use fastrand::Rng;
-use pinfold_client::{Acl, Client, CreateMode, Error, ErrorCode, EventKind, SessionState, Watch};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use fastrand::Rng;
+use pinfold_client::{Acl, Client, CreateMode, Error, ErrorCode, EventKind, SessionState, Watch};
 use tokio::time::{sleep, timeout};
+
+use super::history::Value;
+use super::{QUEUE, REGISTERS, SESSIONS, SessionPolicy, Shared, register_path};
+use crate::harness::{SESSION_TIMEOUT, connect};
 
 /// Number of writes that a client pipelines at a time.
 const BATCH: usize = 3;

@@ -9,10 +9,11 @@
 //! - A session that has observed a zxid never reads a value that was overwritten by then.
 //! - Sequential znodes have unique names, and no acknowledged one is lost.
 
-use pinfold_client::Stat;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 use std::time::{Duration, Instant};
+
+use pinfold_client::Stat;
 
 /// An outage that lasts longer than this is printed as soon as it ends.
 const LONG_OUTAGE: Duration = Duration::from_secs(3);

@@ -3,13 +3,14 @@
 mod arguments;
 mod report;
 
-use pinfold_client::{Client, Error, Options, Response, SessionState, Sink, WatchEvent};
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::io::{BufRead, Write};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
+
+use pinfold_client::{Client, Error, Options, Response, SessionState, Sink, WatchEvent};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case")]

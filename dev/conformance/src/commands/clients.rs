@@ -10,17 +10,19 @@ mod sequences;
 mod shared_lock;
 mod tls;
 
-use super::fail_if_any;
-use crate::servers::Server;
-use anyhow::{Context, Result, anyhow};
-use pinfold_testkit::ask;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, anyhow};
+use pinfold_testkit::ask;
 use xtask::build::third_party::{KAZOO, java_program, zookeeper_mt_program};
 use xtask::build::{cache, workspace, zookeeper};
 use xtask::step;
 use xtask::step::difference;
+
+use super::fail_if_any;
+use crate::servers::Server;
 
 /// Run kazoo, libzookeeper_mt, zkCli, Java and Curator against both servers, including TLS, SASL
 /// and shared locks, and compare the Python and C SDKs with kazoo and libzookeeper_mt

@@ -1,18 +1,20 @@
 //! `cargo x conformance configurations`: starts both servers on published zoo.cfg files.
 
+use std::collections::BTreeMap;
+use std::{fs, thread};
+
+use anyhow::{Context, Result, ensure};
+use xtask::build::maven::{self, Jar};
+use xtask::build::server::ServerArgs;
+use xtask::build::{workspace, zookeeper};
+use xtask::step::{self, Steps};
+
 use crate::configurations::comparison::{AcceptedDifference, Mismatch, compare};
 use crate::configurations::instance::Instance;
 use crate::configurations::probe::{ServerProgram, probe};
 use crate::configurations::sample::{self, Sample};
 use crate::configurations::stores::Stores;
 use crate::servers::{can_run_zookeeper, temp_dir};
-use anyhow::{Context, Result, ensure};
-use std::collections::BTreeMap;
-use std::{fs, thread};
-use xtask::build::maven::{self, Jar};
-use xtask::build::server::ServerArgs;
-use xtask::build::{workspace, zookeeper};
-use xtask::step::{self, Steps};
 
 const DIR: &str = "dev/conformance/configurations";
 

@@ -6,17 +6,19 @@
 mod double_execution;
 mod wire;
 
-use super::fail_if_any;
-use crate::gaps;
-use crate::servers::{Server, can_run_zookeeper};
+use std::process::{ExitCode, Stdio};
+
 use anyhow::{Result, bail};
 use clap::ValueEnum;
 use pinfold_cases::case::{Case, Subject};
 use pinfold_cases::matrix::Matrix;
-use std::process::{ExitCode, Stdio};
 use xtask::build::languages::{LANGUAGES, Program};
 use xtask::build::zookeeper;
 use xtask::step;
+
+use super::fail_if_any;
+use crate::gaps;
+use crate::servers::{Server, can_run_zookeeper};
 
 /// Run the cases in every language and the wire suite against Pinfold and Apache ZooKeeper
 #[derive(clap::Args)]

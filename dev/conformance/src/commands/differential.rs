@@ -1,17 +1,19 @@
 //! `cargo x conformance differential`: runs the same random programs on both servers.
 
-use crate::differential::rules::{self, RULES, RuleCounts};
-use crate::differential::{Divergence, Program, find_divergence, generate, shrink};
-use crate::servers::{RunningServer, Server, can_run_zookeeper};
-use anyhow::{Result, ensure};
-use pinfold_cases::json_files;
 use std::num::ParseIntError;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use pinfold_cases::json_files;
 use xtask::build::workspace;
 use xtask::step;
+
+use crate::differential::rules::{self, RULES, RuleCounts};
+use crate::differential::{Divergence, Program, find_divergence, generate, shrink};
+use crate::servers::{RunningServer, Server, can_run_zookeeper};
 
 /// The settings of both servers. They allow short session timeouts, and they stop the servers from
 /// deleting container and TTL znodes in the background.

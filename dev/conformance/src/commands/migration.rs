@@ -2,22 +2,24 @@
 
 mod kafka;
 
-use crate::commands::released::tree;
-use crate::gaps;
-use crate::servers::{can_run_zookeeper, releases_or_default, temp_dir};
-use anyhow::{Context, Result, bail, ensure};
-use pinfold_client::{Acl, Client, CreateMode, ErrorCode, MultiOp, Options, Perms};
-use pinfold_proto::records::ConnectRequest;
-use pinfold_testkit::{RawClient, ServerProcess, ask, wire};
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use pinfold_client::{Acl, Client, CreateMode, ErrorCode, MultiOp, Options, Perms};
+use pinfold_proto::records::ConnectRequest;
+use pinfold_testkit::{RawClient, ServerProcess, ask, wire};
+use serde_json::Value;
 use xtask::build::{workspace, zookeeper};
 use xtask::step;
+
+use crate::commands::released::tree;
+use crate::gaps;
+use crate::servers::{can_run_zookeeper, releases_or_default, temp_dir};
 
 /// Kill Apache ZooKeeper under load, import its data into Pinfold, and export the data again
 #[derive(clap::Args)]

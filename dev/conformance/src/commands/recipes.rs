@@ -1,11 +1,12 @@
 //! `cargo x conformance recipes`: runs the recipe tests against a server other than Pinfold.
 
-use super::fail_if_any;
-use crate::gaps;
-use crate::servers::{can_run_zookeeper, releases_or_default};
 use anyhow::Result;
 use xtask::build::{workspace, zookeeper};
 use xtask::test::tally;
+
+use super::fail_if_any;
+use crate::gaps;
+use crate::servers::{can_run_zookeeper, releases_or_default};
 
 /// Run the recipe tests against Apache ZooKeeper or any other server
 #[derive(clap::Args)]

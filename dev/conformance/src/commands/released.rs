@@ -20,12 +20,12 @@ mod shared_queue;
 mod stored;
 mod suites;
 
-pub(crate) use stored::tree;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
-use std::fs;
-use std::path::{Path, PathBuf};
+pub(crate) use stored::tree;
 use suites::{Selection, Suite};
 use xtask::build::release::{RELEASES, Release};
 use xtask::build::workspace;

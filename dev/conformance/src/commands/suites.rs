@@ -7,11 +7,13 @@ mod kazoo;
 mod outcome;
 mod pytest;
 
-use crate::servers::{Server, can_run_zookeeper};
+use std::fs;
+
 use anyhow::{Context, Result, ensure};
 use outcome::{Comparison, Runs};
-use std::fs;
 use xtask::step;
+
+use crate::servers::{Server, can_run_zookeeper};
 
 /// How many more times a test is run after it fails only on Pinfold.
 ///

@@ -1,17 +1,19 @@
 //! Finds out which clients a running server admits, and on which other ports it listens.
 
-use super::instance::Instance;
-use super::stores::Stores;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use pinfold_proto::records::CreateRequest;
 use pinfold_proto::{Acl, Id, OpCode, Perms};
 use pinfold_testkit::certificates::Issued;
 use pinfold_testkit::tls;
 use pinfold_testkit::wire::{self, Connection, ConnectionError, Session};
-use std::collections::BTreeSet;
-use std::fs;
-use std::path::Path;
-use std::time::Duration;
+
+use super::instance::Instance;
+use super::stores::Stores;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -1,10 +1,12 @@
 //! Finds the differences between two servers' observations and matches them against `accepted.txt`.
 
-use super::probe::Observations;
+use std::collections::BTreeSet;
+
 use anyhow::{Result, bail};
 use pinfold_cases::pattern::glob_matches;
 use serde::Serialize;
-use std::collections::BTreeSet;
+
+use super::probe::Observations;
 
 /// An item for which Pinfold and Apache ZooKeeper report different values.
 #[derive(Debug, Serialize)]

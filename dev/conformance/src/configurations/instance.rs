@@ -1,11 +1,13 @@
 //! Adapts a sample to this machine by rewriting its paths, hosts and ports.
 
-use super::sample::{self, Sample};
-use super::stores::Stores;
-use pinfold_testkit::free_port;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+
+use pinfold_testkit::free_port;
+
+use super::sample::{self, Sample};
+use super::stores::Stores;
 
 const PORT_SETTINGS: &[&str] = &[
     "clientPort",

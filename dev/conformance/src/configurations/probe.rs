@@ -1,18 +1,20 @@
 //! Starts the servers of a sample and records what they report about their configuration.
 
-use super::admission::{admitted_clients, listening_ports};
-use super::instance::Instance;
-use super::sample::Sample;
-use super::stores::Stores;
-use anyhow::{Result, bail};
-use pinfold_proto::OpCode;
-use pinfold_testkit::wire::{self, Connection, ConnectionError, Session};
-use pinfold_testkit::{ServerProcess, tls};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use pinfold_proto::OpCode;
+use pinfold_testkit::wire::{self, Connection, ConnectionError, Session};
+use pinfold_testkit::{ServerProcess, tls};
+
+use super::admission::{admitted_clients, listening_ports};
+use super::instance::Instance;
+use super::sample::Sample;
+use super::stores::Stores;
 
 /// The time within which all servers of a sample must start serving.
 const START_TIMEOUT: Duration = Duration::from_secs(40);

@@ -1,9 +1,10 @@
 //! Parses `samples.txt`.
 
-use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
 
 /// A published zoo.cfg, together with the files and JVM flags that its source adds.
 #[derive(Debug, Default)]
@@ -93,8 +94,9 @@ fn parse(text: &str) -> Result<Vec<Sample>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Sample, load_all, parse};
     use std::path::Path;
+
+    use super::{Sample, load_all, parse};
 
     #[test]
     fn parses_lines_overrides_files_and_flags() {

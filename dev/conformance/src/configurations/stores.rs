@@ -1,11 +1,12 @@
 //! Generates the stores for samples that use TLS, following ZooKeeper's guide, and the certificates
 //! of their clients.
 
-use anyhow::Result;
-use pinfold_testkit::certificates::{Authority, Issued};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::Result;
+use pinfold_testkit::certificates::{Authority, Issued};
 use xtask::step;
 
 const KEY_STORE: &str = "keystore.jks";

@@ -206,8 +206,9 @@ fn simpler_values(field: &Field) -> Vec<Field> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use pinfold_proto::OpCode;
+
+    use super::*;
 
     #[test]
     fn only_the_requests_that_cause_the_divergence_remain() {

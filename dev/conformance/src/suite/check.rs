@@ -1,9 +1,11 @@
 //! Defines a check and the assertions that checks use.
 
-use super::context::Context;
+use std::fmt::{self, Debug};
+
 use pinfold_proto::ErrorCode;
 use pinfold_testkit::wire::ConnectionError;
-use std::fmt::{self, Debug};
+
+use super::context::Context;
 
 /// A test of one behaviour that every ZooKeeper-compatible server must have.
 pub(super) struct Check {
@@ -136,8 +138,9 @@ impl Debug for Code {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use pinfold_proto::Stat;
+
+    use super::*;
 
     #[test]
     fn a_mismatch_shows_only_the_differing_fields() {

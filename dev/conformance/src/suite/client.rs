@@ -1,9 +1,9 @@
 //! A raw session with one method for each request type. The methods report an unexpected reply as a
 //! failure of the check.
 
-use super::check::{CheckError, Code, Hex, Outcome, ensure_eq, mismatch};
-use super::requests::create_with_acl;
-use super::transcript::Transcript;
+use std::fmt::Debug;
+use std::time::Duration;
+
 use bytes::Bytes;
 use pinfold_proto::records::{
     AddWatchRequest, CreateResponse, ExistsRequest, GetChildrenRequest, GetChildrenResponse,
@@ -13,8 +13,10 @@ use pinfold_proto::{Acl, ErrorCode, MultiOp, MultiOpResult, OpCode, Stat, XID_AU
 use pinfold_testkit::wire::{self, ConnectionError, Reply, Session};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::fmt::Debug;
-use std::time::Duration;
+
+use super::check::{CheckError, Code, Hex, Outcome, ensure_eq, mismatch};
+use super::requests::create_with_acl;
+use super::transcript::Transcript;
 
 type Result<T> = std::result::Result<T, CheckError>;
 

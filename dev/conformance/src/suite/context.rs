@@ -1,12 +1,14 @@
 //! Gives a check access to the server and to a root znode of its own.
 
-use super::check::{CheckError, Outcome, mismatch};
-use super::client::Client;
-use super::transcript::Transcript;
+use std::time::{Duration, Instant};
+
 use bytes::BytesMut;
 use pinfold_proto::records::ConnectRequest;
 use pinfold_testkit::wire::{self, Connection, ConnectionError, Session, handshake};
-use std::time::{Duration, Instant};
+
+use super::check::{CheckError, Outcome, mismatch};
+use super::client::Client;
+use super::transcript::Transcript;
 
 /// A check fails if the server sends nothing for this long. The value allows for slow machines.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);

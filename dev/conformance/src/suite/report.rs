@@ -1,8 +1,9 @@
 //! Formats the results of the wire suite as text or JSON.
 
-use super::not_covered::NOT_COVERED;
 use serde::Serialize;
 use serde_json::{Value, json};
+
+use super::not_covered::NOT_COVERED;
 
 #[derive(PartialEq, Serialize)]
 #[serde(tag = "verdict", rename_all = "snake_case")]

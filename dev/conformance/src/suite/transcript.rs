@@ -1,10 +1,12 @@
 //! Records the most recent messages of a check, so that a failure report can show them.
 
-use super::check::{Code, Hex};
-use pinfold_testkit::wire::Reply;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
+
+use pinfold_testkit::wire::Reply;
+
+use super::check::{Code, Hex};
 
 const MAX_MESSAGES: usize = 4;
 /// The number of bytes after which the hex dump of a message is truncated.

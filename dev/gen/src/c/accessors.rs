@@ -1,11 +1,13 @@
 //! Generates the C functions for the named accessors of events and replies.
 
+use std::fmt::Write as _;
+
+use pinfold_glue::api::{API, Accessor, FieldType, Kind};
+
 use super::comment::doc;
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};
 use super::scalar_type;
 use crate::Outputs;
-use pinfold_glue::api::{API, Accessor, FieldType, Kind};
-use std::fmt::Write as _;
 
 const IMPORTS: &str = "use crate::kinds::{pinfold_recipe_event_t, pinfold_reply_t};\
                        use std::ffi::c_char; use std::mem::MaybeUninit;\n\n";

@@ -1,7 +1,8 @@
 //! Builds the doc comments of the generated C functions, adapting the API table's text to C.
 
-use pinfold_glue::api::{API, Arg, FieldType, Kind, NULL_ON_TIMEOUT, Operation, RecordType};
 use std::fmt::Write as _;
+
+use pinfold_glue::api::{API, Arg, FieldType, Kind, NULL_ON_TIMEOUT, Operation, RecordType};
 
 /// The maximum width of a comment line, not counting the `///` marker.
 pub(super) const WIDTH: usize = 96;

@@ -1,11 +1,13 @@
 //! Generates a C function for each fault injection operation of the embedded server.
 
+use std::fmt::Write as _;
+
+use pinfold_glue::api::{API, Operation};
+
 use super::comment::{argument, description, doc};
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};
 use super::scalar_type;
 use crate::Outputs;
-use pinfold_glue::api::{API, Operation};
-use std::fmt::Write as _;
 
 pub(super) fn outputs() -> Outputs {
     let mut out =

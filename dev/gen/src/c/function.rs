@@ -3,9 +3,10 @@
 //! The two forms differ only in their names and trailing parameters, so both are generated from one
 //! description.
 
+use std::fmt::Write as _;
+
 use super::comment::doc;
 use super::rust::{GENERATED_NOTICE, formatted};
-use std::fmt::Write as _;
 
 /// The description of the C function for one operation.
 #[derive(Default)]

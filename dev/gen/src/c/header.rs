@@ -3,12 +3,14 @@
 //! cbindgen extracts the types and prototypes from the sources of the C crate. The status codes and
 //! enumerations come from the API table.
 
-use super::sections;
-use crate::Outputs;
-use pinfold_glue::api::{API, Enum};
 use std::fmt::Write;
 use std::path::PathBuf;
+
+use pinfold_glue::api::{API, Enum};
 use xtask::build::workspace;
+
+use super::sections;
+use crate::Outputs;
 
 pub(crate) fn outputs() -> Outputs {
     let header = header();

@@ -1,11 +1,13 @@
 //! Generates the C option structs and the functions that initialize them with default values.
 
+use std::fmt::Write as _;
+
+use pinfold_glue::api::{API, Arg, Default, Kind};
+
 use super::comment::{WIDTH, doc, doc_within, null_note, with_c_error_names};
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};
 use super::{pascal, scalar_type, singular};
 use crate::Outputs;
-use pinfold_glue::api::{API, Arg, Default, Kind};
-use std::fmt::Write as _;
 
 pub(super) fn outputs() -> Outputs {
     vec![(generated_path("options"), formatted(&source()))]

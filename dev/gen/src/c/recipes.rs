@@ -1,12 +1,14 @@
 //! Generates the C functions for recipe operations.
 
+use std::path::PathBuf;
+
+use pinfold_glue::api::{API, Arg, Kind, Operation, OptionSet, Recipe};
+
 use super::comment::{argument, common_items, description, doc, null_note, reply_doc};
 use super::function::{Function, module};
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};
 use super::{pascal, scalar_type, singular};
 use crate::Outputs;
-use pinfold_glue::api::{API, Arg, Kind, Operation, OptionSet, Recipe};
-use std::path::PathBuf;
 
 pub(super) fn outputs() -> Outputs {
     let file = |recipe: &Recipe| {

@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
 use xtask::build::workspace;
 
 /// The notice at the top of every generated Rust file.

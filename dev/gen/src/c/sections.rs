@@ -2,12 +2,14 @@
 //!
 //! Most sections contain the functions from one or two source files of the C crate.
 
-use super::{recipes, rust, session};
-use pinfold_glue::api::API;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use pinfold_glue::api::API;
 use xtask::build::workspace;
+
+use super::{recipes, rust, session};
 
 /// A section of the C header.
 struct Section {

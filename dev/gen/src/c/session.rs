@@ -1,10 +1,11 @@
 //! Generates the C functions for operations on znodes, watches and the session.
 
+use pinfold_glue::api::{API, Arg, Kind, Operation};
+
 use super::comment::{argument, common_items, description, doc, null_note, reply_doc};
 use super::function::{Function, module};
 use super::rust::generated_path;
 use crate::Outputs;
-use pinfold_glue::api::{API, Arg, Kind, Operation};
 
 /// The name and title of each generated module, in header order.
 pub(super) const MODULES: &[(&str, &str)] = &[

@@ -1,9 +1,11 @@
 //! Generates the constants for the statuses that the C library's own code uses.
 
+use std::fmt::Write as _;
+
+use pinfold_glue::api::API;
+
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};
 use crate::Outputs;
-use pinfold_glue::api::API;
-use std::fmt::Write as _;
 
 /// The errors that get a constant. Any other would be dead code.
 const USED: &[&str] = &[

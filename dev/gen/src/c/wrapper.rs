@@ -8,11 +8,13 @@ mod options;
 mod parameter;
 mod records;
 
-pub(super) use self::calls::is_called_by_destructor;
-use crate::Outputs;
-use pinfold_glue::api::{API, Default, Enum};
 use std::fmt::Write as _;
 use std::path::PathBuf;
+
+use pinfold_glue::api::{API, Default, Enum};
+
+pub(super) use self::calls::is_called_by_destructor;
+use crate::Outputs;
 
 const BASE: &str = include_str!("../../../../bindings/cpp/base.hpp.in");
 const APP: &str = include_str!("../../../../bindings/cpp/app.hpp.in");

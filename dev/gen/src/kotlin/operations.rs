@@ -3,10 +3,12 @@
 //! Session operations become public methods of the client. Recipe operations become internal
 //! extension functions, which the handwritten recipe classes call.
 
+use std::fmt::Write;
+
+use pinfold_glue::api::{API, Arg, Kind, Operation, RecordType};
+
 use super::records::{class, converter_name};
 use super::{KotlinParameter, Reader, WIDTH, camel, doc, head};
-use pinfold_glue::api::{API, Arg, Kind, Operation, RecordType};
-use std::fmt::Write;
 
 /// The operations that are written by hand, because Kotlin represents a persistent watch as an
 /// object.

@@ -1,8 +1,10 @@
 //! Generates a Kotlin data class for each record, and a function that builds it from native values.
 
-use super::{Reader, TIMES, camel, doc, kotlin_type, pascal};
-use pinfold_glue::api::{API, FieldType, Kind, RecordType};
 use std::fmt::Write;
+
+use pinfold_glue::api::{API, FieldType, Kind, RecordType};
+
+use super::{Reader, TIMES, camel, doc, kotlin_type, pascal};
 
 /// Class names for records whose own name is too generic or is already taken in Kotlin.
 const NAMES: &[(&str, &str)] = &[("data", "NodeData")];

@@ -1,8 +1,10 @@
 //! Generates the Python properties for the named accessors of records.
 
-use super::kind_name;
-use pinfold_glue::api::{Accessor, FieldType, Kind};
 use std::fmt::Write as _;
+
+use pinfold_glue::api::{Accessor, FieldType, Kind};
+
+use super::kind_name;
 
 /// Appends a property that reads `field`.
 pub(super) fn property(out: &mut String, accessor: &Accessor, field: &FieldType) {

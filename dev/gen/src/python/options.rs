@@ -1,8 +1,10 @@
 //! Generates the constructor of both Python clients, and the options of an App and of its tasks.
 
-use super::{HEAD, argument_type, kind_name, literal};
-use pinfold_glue::api::{API, Arg, Default, Kind};
 use std::fmt::Write;
+
+use pinfold_glue::api::{API, Arg, Default, Kind};
+
+use super::{HEAD, argument_type, kind_name, literal};
 
 /// The client options that an App does not accept as keywords, or sets itself.
 const NOT_IN_APP: &[&str] = &["hosts", "read_only", "renew_session", "unread_event_limit"];

@@ -23,9 +23,6 @@ pub(crate) mod workers;
 
 use std::collections::BTreeMap;
 
-use pinfold_state::{Applied, Body, Entry, StateMachine, TreeEventKind};
-
-use crate::checks::payload::last_u64;
 use assignments::{AssignmentId, Assignments};
 use barriers::Barriers;
 use counter::{Additions, COUNTER};
@@ -35,11 +32,14 @@ use handlers::{Handler, HandlerChecks};
 use jobs::JobChecks;
 use limits::LimitChecks;
 use partitions::Partitions;
+use pinfold_state::{Applied, Body, Entry, StateMachine, TreeEventKind};
 use queue_items::QueueItems;
 use schedules::{SCHEDULED, Schedules};
 use submits::SubmitChecks;
 use tasks::Tasks;
 use workers::WorkerChecks;
+
+use crate::checks::payload::last_u64;
 
 /// The path prefix of the guarded znodes. Only the holder of a resource is allowed to write the
 /// resource's guarded znode.

@@ -4,13 +4,13 @@ mod distant;
 
 use std::sync::{Mutex, PoisonError};
 
+pub(crate) use distant::Distance;
+use distant::DistantSocket;
 use pinfold_client::simulation::{Connecting, Socket, World};
 
 use crate::world::EPOCH_MS;
 use crate::world::network::Host;
 use crate::{Bug, Random};
-pub(crate) use distant::Distance;
-use distant::DistantSocket;
 
 /// The network, clock and random number generator of one client.
 #[derive(Debug)]

@@ -17,11 +17,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+pub(crate) use drift::Drift;
+use file::SimFile;
 use pinfold_storage::{File, FileStatus, FileSystem, Lock};
 
 use crate::Random;
-pub(crate) use drift::Drift;
-use file::SimFile;
 
 const SECTOR: usize = 512;
 

@@ -16,11 +16,12 @@ use std::task::{Poll, Waker};
 mod pipe;
 mod socket;
 
-use crate::Random;
-use crate::checks::recorder::Recorder;
 use pipe::Pipe;
 pub(crate) use pipe::{LinkQuality, MAX_ECHO_MS, Obstacle};
 pub(crate) use socket::{Host, Listener, Socket};
+
+use crate::Random;
+use crate::checks::recorder::Recorder;
 
 /// The maximum number of unread bytes in one direction of a connection. Further writes block.
 const WINDOW: usize = 256 << 10;

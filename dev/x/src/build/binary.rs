@@ -1,12 +1,13 @@
 //! Reads how an ELF or Mach-O file was linked, on any machine.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use object::read::elf::ElfFile64;
 use object::read::macho::{LoadCommandVariant, MachOFile64};
 use object::{Architecture, BinaryFormat, File, ImportFlags, Object, elf, macho};
-use std::collections::BTreeSet;
-use std::path::Path;
 
 /// The exports and run-time requirements of a program or shared library.
 #[derive(Clone, Debug)]

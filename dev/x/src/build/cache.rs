@@ -3,13 +3,15 @@
 //! The cache is located at `$PINFOLD_CACHE`, or at `pinfold` in the user's cache directory. It is
 //! safe to delete, because missing entries are downloaded again.
 
-use crate::build::{python, workspace};
-use crate::{files, step};
-use anyhow::{Context, Result};
-use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Once, OnceLock};
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+
+use crate::build::{python, workspace};
+use crate::{files, step};
 
 /// The file that marks a cache entry as complete. It contains the entry's key.
 const STAMP: &str = ".content";

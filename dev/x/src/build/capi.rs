@@ -3,20 +3,21 @@
 mod checks;
 mod programs;
 
-use crate::build::target::{OperatingSystem, Target};
-use crate::build::workspace;
-use crate::test::parallel;
-use crate::{files, step};
-use anyhow::Result;
-use clap::ValueEnum;
-use fs_err as fs;
-use programs::Linkage;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::Result;
+use clap::ValueEnum;
+use fs_err as fs;
+use programs::Linkage;
 pub(crate) use programs::{FLAGS, package_flags, sources_for_macos};
 pub use programs::{Test, tests};
+
+use crate::build::target::{OperatingSystem, Target};
+use crate::build::workspace;
+use crate::test::parallel;
+use crate::{files, step};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The number in the library's soname or install name. `bindings/c/build.rs` sets both.

@@ -1,9 +1,11 @@
 //! `cargo x test console`: tests the server's web console in a real browser.
 
+use std::process::Command;
+
+use anyhow::Result;
+
 use crate::build::{node, workspace};
 use crate::{files, step};
-use anyhow::Result;
-use std::process::Command;
 
 /// The executable names under which Chromium may be installed.
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];

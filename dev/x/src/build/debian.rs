@@ -1,12 +1,14 @@
 //! Unpacks Debian packages into the cache without installing them.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+
 use crate::build::cache;
 use crate::build::target::{Cpu, Target};
 use crate::{files, step};
-use anyhow::{Context, Result};
-use fs_err as fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// The release that [`system_root`] uses. Debian 12's musl cannot load Alpine's programs.
 const RELEASE: &str = "trixie";

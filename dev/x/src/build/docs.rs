@@ -3,13 +3,15 @@
 //! MkDocs renders the pages and the Python reference. TypeDoc, Doxygen and rustdoc write the other
 //! references to `api/` below the site. The tools' settings are in `dev/site`.
 
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use crate::build::{cache, node, third_party, workspace};
 use crate::files;
 use crate::step::{self, Steps};
-use anyhow::Result;
-use fs_err as fs;
-use std::path::Path;
-use std::process::Command;
 
 const MKDOCS: &str = include_str!("../../../site/requirements.txt");
 const NPM_TOOLS: &str = include_str!("../../../site/package.json");

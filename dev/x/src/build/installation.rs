@@ -1,9 +1,11 @@
 //! Installs the programs of a third-party server into the cache.
 
+use std::path::PathBuf;
+
+use anyhow::Result;
+
 use crate::build::cache;
 use crate::step;
-use anyhow::Result;
-use std::path::PathBuf;
 
 /// The directories of an installed server.
 pub(crate) struct Installation {

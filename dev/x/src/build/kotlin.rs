@@ -3,17 +3,19 @@
 //! Maven deploys the jar to a repository under `target/kotlin`, from which Maven and Gradle
 //! projects can use it like a published artifact. Maven's own downloads go to the cache.
 
+use std::env::consts::{ARCH, DLL_PREFIX, DLL_SUFFIX, OS};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use crate::build::installation::Installation;
 use crate::build::languages::Program;
 use crate::build::{cache, maven, workspace, zookeeper};
 use crate::files;
 use crate::step::{self, Steps};
-use anyhow::Result;
-use fs_err as fs;
-use std::env::consts::{ARCH, DLL_PREFIX, DLL_SUFFIX, OS};
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// The programs that are needed to build the Kotlin package.
 pub(crate) const TOOLS: &[&str] = &["javac", "mvn"];

@@ -1,10 +1,12 @@
 //! Prepares the examples and test programs that exist in several languages.
 
-use crate::build::{capi, node, python, workspace};
-use crate::files;
-use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::{Context, Result, bail};
+
+use crate::build::{capi, node, python, workspace};
+use crate::files;
 
 /// A program that is built and ready to start.
 #[derive(Debug, Clone)]

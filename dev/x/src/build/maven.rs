@@ -1,11 +1,13 @@
 //! Downloads jars from Maven Central into the cache, and compiles Java sources against them.
 
-use crate::build::cache;
-use crate::step;
-use anyhow::Result;
-use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
+use crate::build::cache;
+use crate::step;
 
 /// The Maven coordinates of a jar: group, artifact and version.
 pub type Jar = (&'static str, &'static str, &'static str);

@@ -3,18 +3,20 @@
 //! Cargo builds the native module directly, so the module shares its target directory and flags
 //! with the rest of the workspace. It is then copied to `node/native` under the platform's name.
 
+use std::env::consts::{DLL_PREFIX, DLL_SUFFIX};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use crate::build::release::Release;
 use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::files;
 use crate::step::{self, Platform, Steps};
 use crate::test::parallel;
-use anyhow::Result;
-use fs_err as fs;
-use std::env::consts::{DLL_PREFIX, DLL_SUFFIX};
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::OnceLock;
 
 /// The programs that are needed to build the Node package.
 pub const TOOLS: &[&str] = &["node", "npm"];

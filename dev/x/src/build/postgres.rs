@@ -1,14 +1,16 @@
 //! Downloads and runs PostgreSQL, for the benchmarks and the tests of the outbox.
 
-use crate::build::debian;
-use crate::build::installation::Installation;
-use crate::step;
+use std::path::Path;
+use std::process::Command;
+
 use anyhow::{Context, Result};
 use pinfold_process::ServerProcess;
 use rustix::process::Signal;
-use std::path::Path;
-use std::process::Command;
 use tempfile::TempDir;
+
+use crate::build::debian;
+use crate::build::installation::Installation;
+use crate::step;
 
 const PACKAGE: &str = "postgresql=18.6";
 

@@ -1,15 +1,17 @@
 //! `cargo x build python`: builds the Python package in place and tests it.
 
-use crate::build::{cache, workspace};
-use crate::files;
-use crate::step::{self, Platform, Steps};
-use crate::test::parallel;
-use anyhow::Result;
 use std::env::consts::DLL_SUFFIX;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
+
+use anyhow::Result;
+
+use crate::build::{cache, workspace};
+use crate::files;
+use crate::step::{self, Platform, Steps};
+use crate::test::parallel;
 
 /// The tools that are needed to install packages from PyPI.
 pub const TOOLS: &[&str] = &[pinfold_prerequisites::PYTHON_VENV];

@@ -1,13 +1,15 @@
 //! Extracts and compiles the sources of released commits.
 
-use crate::build::workspace;
-use crate::{files, step};
-use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
+
+use anyhow::{Context, Result};
 use tempfile::TempDir;
+
+use crate::build::workspace;
+use crate::{files, step};
 
 /// The released commits, oldest first.
 pub const RELEASES: &[&str] = &[

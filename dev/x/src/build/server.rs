@@ -1,8 +1,10 @@
 //! The command-line options that select the server under test.
 
-use crate::build::workspace;
-use anyhow::{Context, Result};
 use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+
+use crate::build::workspace;
 
 /// The options that select which `pinfold` executable a harness runs.
 #[derive(Debug, clap::Args)]

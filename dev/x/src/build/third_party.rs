@@ -1,13 +1,15 @@
 //! Downloads third-party clients and servers, and builds programs that use them.
 
-use crate::build::installation::Installation;
-use crate::build::{cache, debian, maven, node, workspace, zookeeper};
-use crate::step;
-use anyhow::{Context, Result};
-use pinfold_process::{ServerProcess, free_port};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::{Context, Result};
+use pinfold_process::{ServerProcess, free_port};
+
+use crate::build::installation::Installation;
+use crate::build::{cache, debian, maven, node, workspace, zookeeper};
+use crate::step;
 
 /// The requirements for kazoo, the Python client for ZooKeeper.
 pub const KAZOO: &str = include_str!("../../../conformance/clients/requirements.txt");

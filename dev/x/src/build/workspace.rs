@@ -3,14 +3,15 @@
 //! All development builds use the same compiler and enable the same features, so each crate is
 //! compiled once, whichever commands run and in whichever order.
 
-use crate::step;
-use anyhow::{Context, Result};
-use cargo_metadata::{MetadataCommand, Package};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+use anyhow::{Context, Result};
+use cargo_metadata::{MetadataCommand, Package};
 pub use pinfold_prerequisites::root;
+
+use crate::step;
 
 /// The clippy executable, which compiles like rustc and also reports lints.
 const CLIPPY: &str = "clippy-driver";
@@ -197,9 +198,10 @@ fn files_below(root: &Path) -> Result<Vec<PathBuf>> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::packages::toolchain::crates_without_python;
-    use std::collections::BTreeSet;
 
     /// Returns each crate that a selection compiles, with its features.
     fn features(selection: &[&str]) -> BTreeSet<String> {

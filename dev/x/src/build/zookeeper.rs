@@ -1,10 +1,12 @@
 //! Downloads and starts Apache ZooKeeper, which the tests use as the reference implementation.
 
-use crate::build::maven::{self, Jar};
+use std::path::PathBuf;
+
 use anyhow::{Context, Result};
 use clap::builder::PossibleValuesParser;
 use pinfold_process::ServerProcess;
-use std::path::PathBuf;
+
+use crate::build::maven::{self, Jar};
 
 /// Run Apache ZooKeeper in the foreground on a loopback port and print its address
 #[derive(clap::Args)]

@@ -3,12 +3,14 @@
 //! The rules are in `.ruff.toml`, `.biome.jsonc`, `python/pyproject.toml`, `node/tsconfig.json` and
 //! `.editorconfig`, so editors use them too. If `fix` is `true`, the tools fix what they can.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+
 use crate::build::{cache, maven, node, python, workspace};
 use crate::guides::observability;
 use crate::step::{self, Platform, combine};
-use anyhow::Result;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 const PYTHON_TOOLS: &str = include_str!("../../requirements/python-linters.txt");
 /// PyPI packages that bundle the tools' executables, so that no system packages are needed.

@@ -1,15 +1,17 @@
 //! Finds on Linux what would break the macOS packages, or a build on a Mac.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Result;
+use cargo_metadata::MetadataCommand;
+
 use super::{SIMULATION_TESTS, TARGETS};
 use crate::build::target::{Cpu, OperatingSystem, Target};
 use crate::build::{capi, workspace};
 use crate::packages::{CRATES, toolchain};
 use crate::{files, step};
-use anyhow::Result;
-use cargo_metadata::MetadataCommand;
-use std::collections::BTreeSet;
-use std::path::Path;
-use std::process::Command;
 
 const APPLE_SILICON: Target = Target { cpu: Cpu::Aarch64, os: OperatingSystem::MacOs };
 

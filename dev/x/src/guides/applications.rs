@@ -1,13 +1,15 @@
 //! Runs the task in `examples/app` on `pinfold work`, with a caller in another language.
 
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use rustix::process::Signal;
+
 use super::{Args, start_server};
 use crate::build::workspace;
 use crate::processes::Process;
 use crate::step;
-use anyhow::{Result, ensure};
-use rustix::process::Signal;
-use std::process::Command;
-use std::time::Duration;
 
 /// Maximum time that the workers may take to exit after SIGTERM.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -3,13 +3,15 @@
 //! One program of a pair ("theirs") uses another client or task queue, and the other ("ours") uses
 //! Pinfold. Both take the address of a server as their only argument.
 
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::{Args, start_server};
 use crate::build::third_party::{self, KAZOO};
 use crate::build::{cache, languages::comparison, workspace};
 use crate::step::{self, Steps};
-use anyhow::Result;
-use std::path::Path;
-use std::process::Command;
 
 const BULLMQ: &str = include_str!("../../../../examples/moving/bullmq/package.json");
 const CELERY: &str = include_str!("../../../../examples/moving/requirements-celery.txt");

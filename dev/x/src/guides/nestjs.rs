@@ -1,11 +1,13 @@
 //! Tests the module in `examples/frameworks/nestjs` with the real NestJS.
 
+use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use super::{Args, start_server};
 use crate::build::{node, third_party, workspace};
 use crate::{files, step};
-use anyhow::Result;
-use fs_err as fs;
-use std::process::Command;
 
 const PACKAGES: &str = include_str!("../../../../examples/frameworks/nestjs/package.json");
 

@@ -1,11 +1,13 @@
 //! Tests the recipes in `examples/observability` with the real SDKs of both languages.
 
+use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use super::Args;
 use crate::build::{cache, node, python, third_party, workspace};
 use crate::{files, step};
-use anyhow::Result;
-use fs_err as fs;
-use std::process::Command;
 
 pub(crate) const REQUIREMENTS: &str =
     include_str!("../../../../examples/observability/requirements.txt");

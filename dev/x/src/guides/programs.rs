@@ -2,18 +2,20 @@
 //!
 //! `cargo x chaos outages` runs the tutorials' leaders.
 
-use super::{Args, start_server};
-use crate::build::{cache, capi, kotlin, node, python, workspace};
-use crate::processes::Process;
-use crate::step::{self, Steps};
-use anyhow::{Context, Result, ensure};
-use pinfold_process::{ServerProcess, free_port};
-use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use pinfold_process::{ServerProcess, free_port};
+use rustix::process::Signal;
+
+use super::{Args, start_server};
+use crate::build::{cache, capi, kotlin, node, python, workspace};
+use crate::processes::Process;
+use crate::step::{self, Steps};
 
 /// Maximum time that a program may take to print its next line or to exit, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -2,12 +2,14 @@
 //!
 //! It uses the development build in place, so it compiles nothing after `cargo x demo`.
 
-use crate::build::{node, python, workspace};
-use crate::step;
-use anyhow::{Context, Result};
-use fs_err as fs;
 use std::path::Path;
 use std::process::Command;
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+
+use crate::build::{node, python, workspace};
+use crate::step;
 
 const PYTHON_STEPS: &str = "\
 Start a worker with a temporary server and its console, and run a job in a second terminal:
@@ -82,10 +84,11 @@ fn quote(path: &Path) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::prepend;
-    use crate::step;
     use std::path::Path;
     use std::process::Command;
+
+    use super::prepend;
+    use crate::step;
 
     #[test]
     fn search_path_keeps_special_characters_and_gets_no_empty_entry() {

@@ -1,11 +1,13 @@
 //! Creates and unpacks `NAME.tar.gz` files, which contain one directory called `NAME`.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::{Job, LICENCES, trial};
 use crate::build::workspace;
 use crate::step;
-use anyhow::Result;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// Returns the path of the archive in the output directory.
 pub(super) fn file(job: &Job, name: &str) -> PathBuf {

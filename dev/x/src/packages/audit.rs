@@ -1,12 +1,14 @@
 //! Checks that a native file can be loaded on every machine that its package claims to support.
 
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use object::{Architecture, BinaryFormat};
+
 use super::toolchain::{Artifact, GLIBC, MACOS};
 use crate::build::binary::Binary;
 use crate::build::capi;
 use crate::build::target::{Cpu, OperatingSystem, Target};
-use anyhow::{Context, Result, ensure};
-use object::{Architecture, BinaryFormat};
-use std::path::Path;
 
 /// The libraries that are part of glibc.
 const GLIBC_LIBRARIES: &[&str] = &[

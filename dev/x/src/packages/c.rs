@@ -1,14 +1,16 @@
 //! Packages the C library as archives that can be unpacked anywhere.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::toolchain::{self, Artifact, Build};
 use super::trial::Trial;
 use super::{Job, Kind, Step, VERSION, archive};
 use crate::build::target::{OperatingSystem, Target};
 use crate::build::{capi, languages, workspace};
 use crate::{examples, step};
-use anyhow::Result;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "building the C archive", kind: Kind::Build, run: build_full },

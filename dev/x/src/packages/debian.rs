@@ -1,14 +1,16 @@
 //! Builds a Debian package with the program, a systemd service and its configuration.
 
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use fs_err as fs;
+
 use super::toolchain::Build;
 use super::trial;
 use super::{Job, Kind, Step};
 use crate::build::{cache, workspace};
 use crate::step;
-use anyhow::{Context, Result, ensure};
-use fs_err as fs;
-use std::path::Path;
-use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "building the Debian package", kind: Kind::Build, run: build_package },

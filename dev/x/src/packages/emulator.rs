@@ -1,12 +1,14 @@
 //! Runs programs for another Linux target, with qemu-user and Debian's glibc or musl.
 
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+
 use super::Job;
 use crate::build::binary::Binary;
 use crate::build::debian;
 use crate::build::target::{Cpu, OperatingSystem, Target};
 use crate::{files, step};
-use anyhow::{Context, Result, ensure};
-use std::path::{Path, PathBuf};
 
 /// Fails, and says what is missing, unless this machine can run programs for `target`.
 pub(super) fn require(target: Target) -> Result<()> {

@@ -1,13 +1,15 @@
 //! Tests the integrations and the guides for web frameworks, with the real frameworks.
 
+use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use super::python_environment::PythonEnvironment;
 use super::{Job, Kind, Step, neighbours, node_outbox, spring_boot};
 use crate::build::{node, third_party, workspace};
 use crate::check::FRAMEWORK_SOURCES;
 use crate::{files, step};
-use anyhow::Result;
-use fs_err as fs;
-use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "testing Django and FastAPI", kind: Kind::Install, run: test_python },

@@ -1,12 +1,14 @@
 //! Tests the commands of the container image without a container engine.
 
-use super::{Job, Unavailable, program};
-use crate::build::workspace;
-use crate::{files, step};
+use std::process::Command;
+
 use anyhow::{Context, Result};
 use fs_err as fs;
 use pinfold_process::ServerProcess;
-use std::process::Command;
+
+use super::{Job, Unavailable, program};
+use crate::build::workspace;
+use crate::{files, step};
 
 /// Runs the Dockerfile's entry point and health check in a root directory that contains only the
 /// program.

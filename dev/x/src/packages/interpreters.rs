@@ -1,16 +1,18 @@
 //! Runs the examples on interpreters other than this machine's default ones: Python and Node for
 //! another target, and free-threaded Python.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+
 use super::toolchain::PythonAbi;
 use super::trial::Trial;
 use super::{Job, Kind, Step, Unavailable, emulator, node, wheel};
 use crate::build::target::{OperatingSystem, Target};
 use crate::build::{self, cache, workspace};
 use crate::step;
-use anyhow::{Context, Result};
-use fs_err as fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 pub(super) const NODE_STEPS: &[Step] =
     &[Step { description: "running the npm tarball", kind: Kind::Emulate, run: test_tarball }];

@@ -1,12 +1,14 @@
 //! Builds the Kotlin jar into a Maven repository. `cargo x test kotlin` tests the jar.
 
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::toolchain::Build;
 use super::{Job, Kind, Step, VERSION, trial};
 use crate::build::{kotlin, workspace};
 use crate::step;
-use anyhow::Result;
-use std::path::PathBuf;
-use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "building the jar", kind: Kind::Build, run: jar },

@@ -1,13 +1,15 @@
 //! Describes the output directory with software bills of materials and checksums.
 
-use super::toolchain;
-use crate::build::{cache, workspace};
-use crate::{files, step};
+use std::path::Path;
+use std::process::Command;
+
 use anyhow::Result;
 use fs_err as fs;
 use sha2::{Digest, Sha256};
-use std::path::Path;
-use std::process::Command;
+
+use super::toolchain;
+use crate::build::{cache, workspace};
+use crate::{files, step};
 
 /// The name of the checksum file, which `sha256sum --check` can verify.
 const CHECKSUM_FILE: &str = "SHA256SUMS";

@@ -1,14 +1,16 @@
 //! Tests that the program for a target shares its data and its peers with this machine's program.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use fs_err as fs;
+use pinfold_process::{ServerProcess, free_port};
+
 use super::{Job, archive, program};
 use crate::build::target::Target;
 use crate::build::workspace;
 use crate::step;
-use anyhow::{Context, Result, ensure};
-use fs_err as fs;
-use pinfold_process::{ServerProcess, free_port};
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// The number of znodes that [`write`] creates.
 const ZNODES: usize = 20;

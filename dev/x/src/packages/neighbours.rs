@@ -1,10 +1,12 @@
 //! Tests workers beside the real libraries and agents that applications load.
 
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::Job;
 use crate::build::{node, python, third_party, workspace};
 use crate::{files, step};
-use anyhow::Result;
-use std::process::Command;
 
 const REQUIREMENTS: &str = include_str!("../../../cases/neighbours/requirements.txt");
 const NODE_PACKAGES: &str = include_str!("../../../cases/neighbours/package.json");

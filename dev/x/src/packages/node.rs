@@ -4,6 +4,15 @@
 //! for a name that a stranger could own. `node/publish.mjs` splits the tarballs into a main package
 //! and its optional dependencies while it publishes them.
 
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+use pinfold_process::ServerProcess;
+use serde_json::{Value, json};
+
 use super::toolchain::Artifact;
 use super::trial::{self, Trial};
 use super::{Job, Kind, LICENCES, Step, sources};
@@ -11,13 +20,6 @@ use crate::build::target::Target;
 use crate::build::{node, third_party, workspace};
 use crate::guides::applications::check_sum;
 use crate::{examples, step};
-use anyhow::{Context, Result};
-use fs_err as fs;
-use pinfold_process::ServerProcess;
-use serde_json::{Value, json};
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "building the npm tarball", kind: Kind::Build, run: build_tarball },
@@ -186,10 +188,11 @@ fn to_common_js(source: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::{WINDOWS_ADVICE, platform_manifest, to_common_js};
     use crate::build::target::Target;
     use crate::build::workspace;
-    use serde_json::{Value, json};
 
     #[test]
     fn a_tarball_names_its_platform_and_has_no_scripts_or_optional_dependencies() {

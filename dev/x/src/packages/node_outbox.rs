@@ -1,13 +1,15 @@
 //! Tests the outbox of the Node package on PostgreSQL and SQLite, and its examples.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+
 use super::Job;
 use crate::build::postgres::{Postgres, PostgresServer};
 use crate::build::{node, third_party, workspace};
 use crate::{files, step};
-use anyhow::{Context, Result};
-use fs_err as fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 const PACKAGES: &str = include_str!("../../../../node/test/databases/drivers/package.json");
 

@@ -1,11 +1,13 @@
 //! Packages the `pinfold` program as an archive.
 
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::toolchain::Artifact;
 use super::{Job, Kind, Step, VERSION, archive, image, mixed, trial};
 use crate::build::target::Target;
-use anyhow::Result;
-use std::path::PathBuf;
-use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "building the program's archive", kind: Kind::Build, run: build_archive },

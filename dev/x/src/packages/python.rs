@@ -1,17 +1,19 @@
 //! Builds the Python wheels and the sdist, and tests them with this machine's Python.
 
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use fs_err as fs;
+use pinfold_process::ServerProcess;
+
 use super::toolchain::{self, PythonAbi};
 use super::trial::{self, Trial};
 use super::{Job, Kind, Step, VERSION, interpreters, sources, wheel};
 use crate::build::{cache, python, workspace};
 use crate::guides::applications::check_sum;
 use crate::{files, step};
-use anyhow::{Result, ensure};
-use fs_err as fs;
-use pinfold_process::ServerProcess;
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "building the wheel", kind: Kind::Build, run: stable_wheel },

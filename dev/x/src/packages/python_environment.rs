@@ -1,15 +1,17 @@
 //! A Python environment with the wheel and pinned third-party libraries, for the integration tests.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use anyhow::Result;
+
 use super::toolchain::PythonAbi;
 use super::{Job, wheel};
 use crate::build::installation::Installation;
 use crate::build::postgres::Postgres;
 use crate::build::{cache, debian, node, third_party, workspace};
 use crate::step;
-use anyhow::Result;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::OnceLock;
 
 const PG: &str = include_str!("../../../../python/tests/frameworks/node/package.json");
 const MYSQL: &str = "mysql=9.6.0";

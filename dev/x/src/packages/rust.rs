@@ -1,13 +1,15 @@
 //! Tests that cargo can install the crates and the program from the repository's git URL.
 
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use super::trial::{self, Trial};
 use super::{Job, Kind, Step, sources};
 use crate::build::workspace;
 use crate::step;
-use anyhow::Result;
-use fs_err as fs;
-use std::path::Path;
-use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "running cargo add --git", kind: Kind::FromSource, run: test_crates },

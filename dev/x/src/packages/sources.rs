@@ -1,8 +1,10 @@
 //! Settings for installing packages from source, as users of a git URL do.
 
-use crate::build::workspace;
-use anyhow::Result;
 use std::process::Command;
+
+use anyhow::Result;
+
+use crate::build::workspace;
 
 /// Overrides that make the release profile compile quickly. The tests run the same release builds
 /// as users do, but do not need optimised code.

@@ -3,16 +3,18 @@
 //! Each release of Spring Boot replaces the package's Kotlin libraries with its own, and compiles
 //! the application with its own Kotlin compiler.
 
-use super::{Job, VERSION};
-use crate::build::{cache, kotlin, maven, workspace};
-use crate::{files, step};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use pinfold_process::ServerProcess;
 use rustix::process::Signal;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::{Duration, Instant};
+
+use super::{Job, VERSION};
+use crate::build::{cache, kotlin, maven, workspace};
+use crate::{files, step};
 
 /// The tested releases of Spring Boot, oldest first.
 pub(super) const RELEASES: [&str; 2] = ["3.5.16", "4.0.11"];

@@ -6,15 +6,17 @@
 mod apple;
 mod standard_library;
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use super::{Job, audit, sources};
 use crate::build::target::{OperatingSystem, Target};
 use crate::build::workspace::PYTHON_MODULE;
 use crate::build::{cache, capi, workspace};
 use crate::step;
-use anyhow::Result;
-use fs_err as fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// The kind of native build that goes into the packages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,14 +1,16 @@
 //! Tests an installed package by running the examples with it.
 
-use super::LICENCES;
-use crate::build::{languages, workspace};
-use crate::{examples, step};
-use anyhow::{Result, ensure};
-use fs_err as fs;
-use pinfold_process::ServerProcess;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use fs_err as fs;
+use pinfold_process::ServerProcess;
+
+use super::LICENCES;
+use crate::build::{languages, workspace};
+use crate::{examples, step};
 
 /// The example that serves as a smoke test.
 const HELLO: &str = "01-hello";

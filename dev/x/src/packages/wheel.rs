@@ -3,14 +3,16 @@
 //! maturin writes the metadata. `maturin build` is not used, because it cannot take a module that
 //! is already built, and would compile every dependency a second time.
 
+use std::path::PathBuf;
+
+use anyhow::Result;
+use fs_err as fs;
+
 use super::toolchain::{self, Artifact, Build, GLIBC, MACOS, PythonAbi};
 use super::{Job, VERSION};
 use crate::build::target::{Cpu, OperatingSystem};
 use crate::build::workspace;
 use crate::{files, step};
-use anyhow::Result;
-use fs_err as fs;
-use std::path::PathBuf;
 
 /// Returns the Python tag and the ABI tag of the wheel.
 pub(super) fn interpreter_tags(abi: PythonAbi) -> (&'static str, &'static str) {

@@ -1,9 +1,10 @@
 //! Runs a command with a time limit, so that a hanging test cannot block the whole run.
 
-use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
 use std::process::Command;
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 
 /// Runs a command. If it exceeds `limit`, kills it together with all of its descendants.
 pub(crate) fn run(command: &mut Command, limit: Duration) -> Result<()> {
@@ -32,10 +33,11 @@ fn kill_with_descendants(root: Pid) {
 
 #[cfg(test)]
 mod tests {
-    use super::run;
     use std::io::Read;
     use std::process::{Command, Stdio};
     use std::time::Duration;
+
+    use super::run;
 
     #[test]
     fn timeout_kills_the_command_and_its_descendants() {

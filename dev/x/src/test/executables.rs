@@ -1,10 +1,12 @@
 //! Runs Rust's test executables side by side. `cargo test` would run one after another.
 
-use super::parallel;
-use crate::step;
+use std::process::{Command, Stdio};
+
 use anyhow::{Context, Result, ensure};
 use cargo_metadata::Message;
-use std::process::{Command, Stdio};
+
+use super::parallel;
+use crate::step;
 
 /// While one executable waits for its slowest test, another keeps the cores busy.
 const CONCURRENT_EXECUTABLES: usize = 2;

@@ -1,10 +1,12 @@
 //! Runs `cargo test` and adds up the results of all test binaries.
 
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
 use super::executables;
 use crate::build::workspace;
 use crate::step::{self, Platform};
-use anyhow::{Result, ensure};
-use std::process::Command;
 
 /// Run the unit and integration tests of the product and of `cargo x`
 #[derive(clap::Args)]

@@ -2,11 +2,13 @@
 //!
 //! Unit tests are exempt, just as dev-dependencies are exempt from the rules between crates.
 
-use crate::build::workspace;
-use anyhow::{Context, Result};
-use fs_err as fs;
 use std::collections::BTreeMap;
 use std::path::Path;
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+
+use crate::build::workspace;
 
 /// Each layered directory, with its modules from lowest to highest. A module may import only from
 /// itself and from lower layers. Unlisted modules are not checked.
@@ -206,8 +208,9 @@ fn expand<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::{Rule, exports, imports, module};
     use std::path::Path;
+
+    use super::{Rule, exports, imports, module};
 
     fn paths(text: &str) -> Vec<String> {
         let own = module(Path::new("lock/hold.rs"));

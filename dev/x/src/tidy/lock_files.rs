@@ -4,11 +4,13 @@
 //! but the tests use those in `node`. No lock file may name a registry, because npm would then
 //! download from that host instead of the user's registry.
 
-use crate::build::workspace;
+use std::path::Path;
+
 use anyhow::{Context, Result};
 use fs_err as fs;
 use serde_json::Value;
-use std::path::Path;
+
+use crate::build::workspace;
 
 const ROOT_MANIFEST: &str = "package.json";
 const ROOT_LOCK: &str = "package-lock.json";
@@ -93,8 +95,9 @@ fn registry_address(file: &Path, lock: &Value) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     fn lock(name: &str, entry: Value) -> Value {
         json!({ "packages": { format!("node_modules/{name}"): entry } })

@@ -2,10 +2,12 @@
 //!
 //! A default zsh has no comments at its prompt, so it passes a pasted one as arguments.
 
-use crate::build::workspace;
+use std::path::Path;
+
 use anyhow::Result;
 use fs_err as fs;
-use std::path::Path;
+
+use crate::build::workspace;
 
 /// The one page that needs bash. Its comments name the machine on which a command runs.
 const RUNBOOK: &str = "docs/runbook.md";

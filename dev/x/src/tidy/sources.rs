@@ -2,9 +2,11 @@
 //!
 //! Clippy's `too_many_lines` lint limits the length of functions.
 
-use crate::build::workspace;
-use anyhow::Result;
 use std::fs;
+
+use anyhow::Result;
+
+use crate::build::workspace;
 
 /// The file extensions of source files.
 const SOURCE_EXTENSIONS: &[&str] = &["rs", "py", "pyi", "mjs", "js", "ts", "cjs", "c", "h", "kt"];

@@ -7,18 +7,18 @@ mod servers;
 mod top;
 
 use clap::{Args, Subcommand};
+pub(crate) use hand_over::{HandOver, hand_over};
 use pinfold_client::Client;
 use pinfold_proto::ErrorCode;
 use pinfold_proto::internal::has_secure_address;
 use pinfold_proto::records::ReconfigRequest;
 use pinfold_recipes::{ElectionLayout, LeaderElection};
 use serde_json::{Value, json};
+pub(super) use servers::ServerList;
 
 use super::Failure;
 use super::session::{Session, add_path_context, parse_path};
 use super::text::{self, write_stdout};
-pub(crate) use hand_over::{HandOver, hand_over};
-pub(super) use servers::ServerList;
 
 /// Commands that act on the ensemble as a whole.
 #[derive(Debug, Subcommand)]

@@ -12,10 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use changes::{affected_paths, is_final, read_changes};
 use clap::Args;
+use history::History;
 use pinfold_client::{
     Acl, AddWatchMode, Client, CreateMode, ErrorCode, ErrorKind, Watch, WatchEvent,
 };
+use target::MirrorTarget;
 
 use super::Failure;
 use super::session::{Session, close};
@@ -27,9 +30,6 @@ use super::znodes::copy::{
     keep_copyable, read_tree,
 };
 use crate::output::Progress;
-use changes::{affected_paths, is_final, read_changes};
-use history::History;
-use target::MirrorTarget;
 
 /// The warning printed at startup, which lists the state that the client protocol cannot copy.
 const NOT_COPIED_WARNING: &str = "\

@@ -13,6 +13,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+pub(super) use compression::is_snapshot;
+use files::Files;
 use pinfold_state::StateMachine;
 use pinfold_state::zookeeper::{Adopted, History, password, write_snapshot};
 use rustix::process::geteuid;
@@ -23,8 +25,6 @@ use super::output::{OfflineError, error_at, other_error, warn};
 use super::permissions::{create_ancestors, hand_over, names_server_user, restrict_data_dir};
 use super::target::{IDENTITY_FILE, LOCK_FILE, NewDataDir, resolve};
 use crate::output::print;
-pub(super) use compression::is_snapshot;
-use files::Files;
 
 const RANDOM_DEVICE: &str = "/dev/urandom";
 

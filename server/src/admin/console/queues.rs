@@ -11,14 +11,13 @@ mod reader;
 pub(super) mod throughput;
 
 use hyper::StatusCode;
+pub(in crate::admin) use local_client::ServeLocal;
 use pinfold_client::{Error, ErrorKind, Outcome};
 use pinfold_proto::{ErrorCode, Id};
 use pinfold_recipes::inspect::{Inspector, TaskFilter, TreeReader};
 use pinfold_recipes::{TaskId, TaskState};
-use serde_json::{Value, json};
-
-pub(in crate::admin) use local_client::ServeLocal;
 pub(in crate::admin) use reader::CallerTree;
+use serde_json::{Value, json};
 use throughput::{Chart, ChartRange};
 
 use super::{Console, HttpError};

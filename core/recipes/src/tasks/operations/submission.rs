@@ -25,11 +25,25 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::mem::take;
 use std::sync::{Arc, OnceLock};
 
+pub(crate) use admission::{Admission, count_waiting};
 use bytes::Bytes;
+use checkpoint::Checkpoint;
+pub(crate) use enclosed::Enclosed;
 use futures::future::{BoxFuture, join3};
 use futures::stream::{self, StreamExt};
+pub(crate) use key::{GuardedKey, IncompleteKey, Key, check_distinct_keys, complete_keys};
+use marker::Marker;
+use numbering::{LAST_SEQUENCE, numbers_exhausted};
 use pinfold_client::ErrorCode::ConnectionLoss;
 use pinfold_client::{Client, Error, Outcome};
+use recovery::{Recovery, RequestFate};
+use request::SentRequest;
+pub(crate) use request::created_task;
+pub(crate) use reuse::is_first_attempt;
+use reuse::{Duplicate, Holder, Replacement, Resolution};
+pub(crate) use search::{find, find_by_receipt};
+pub(crate) use sequencer::Sequencer;
+use sequencer::open_queue;
 use tokio::time::Instant;
 
 use crate::base::bulk::{read_all, window};
@@ -42,20 +56,6 @@ use crate::tasks::operations::row_receipts::RowReceipts;
 use crate::tasks::operations::scan::MAX_RETRY_DELAY;
 use crate::tasks::record::call_receipt::parent_of;
 use crate::tasks::record::{TaskHead, TaskId};
-pub(crate) use admission::{Admission, count_waiting};
-use checkpoint::Checkpoint;
-pub(crate) use enclosed::Enclosed;
-pub(crate) use key::{GuardedKey, IncompleteKey, Key, check_distinct_keys, complete_keys};
-use marker::Marker;
-use numbering::{LAST_SEQUENCE, numbers_exhausted};
-use recovery::{Recovery, RequestFate};
-use request::SentRequest;
-pub(crate) use request::created_task;
-pub(crate) use reuse::is_first_attempt;
-use reuse::{Duplicate, Holder, Replacement, Resolution};
-pub(crate) use search::{find, find_by_receipt};
-pub(crate) use sequencer::Sequencer;
-use sequencer::open_queue;
 
 /// The maximum number of tasks that one request creates.
 const MAX_TASKS_PER_REQUEST: usize = 64;

@@ -1,6 +1,10 @@
 //! A master, slow workers and fast producers, which record what happens to each task.
 
-use crate::harness::{SESSION_TIMEOUT, connect};
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{Buf, Bytes};
 use pinfold_client::{Error, ErrorCode};
@@ -8,12 +12,10 @@ use pinfold_recipes::{
     Assignment, Failure, Master, MasterOptions, SubmitOptions, TaskId, TaskQueue, Worker,
     WorkerOptions,
 };
-use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+
+use crate::harness::{SESSION_TIMEOUT, connect};
 
 const ROOT: &str = "/overload";
 /// The payload size of each producer. Large tasks fill the servers first, and smaller ones take

@@ -6,8 +6,9 @@
 #[cfg(test)]
 mod tests;
 
-use anyhow::{Result, bail};
 use std::collections::{BTreeMap, HashMap};
+
+use anyhow::{Result, bail};
 
 /// The factor of the batch's number in the number of a call.
 pub(super) const CALLS_PER_BATCH: u64 = 1_000;

@@ -3,14 +3,16 @@
 //! The journal is complete. The counters and the queue are sampled, because the holders overwrite
 //! and consume them. A missed call can only hide a violation.
 
-use super::RESOURCES;
-use super::judge::{CALLS_PER_BATCH, Call, Judge};
-use crate::harness::{SESSION_TIMEOUT, connect};
+use std::collections::HashSet;
+
 use anyhow::{Context, Result};
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error};
 use pinfold_recipes::ensure_path;
-use std::collections::HashSet;
+
+use super::RESOURCES;
+use super::judge::{CALLS_PER_BATCH, Call, Judge};
+use crate::harness::{SESSION_TIMEOUT, connect};
 
 const JOURNAL: &str = "/holders/journal";
 const BATCHES: &str = "/holders/batches";

@@ -1,8 +1,9 @@
 //! Checks the members' ledger and checkpoints, and measures how long a partition has no owner.
 
-use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
 
 /// The state derived from the ledger lines read so far.
 #[derive(Default)]

@@ -3,16 +3,18 @@
 //! Curator gives the read lock the sequence number of the write lock. That znode therefore joins
 //! the queue after the waiting writer, but ranks before it.
 
-use super::Launcher;
-use crate::servers::{Server, temp_dir};
+use std::pin::pin;
+use std::process::Stdio;
+use std::time::Duration;
+
 use anyhow::{Context, Result, bail, ensure};
 use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_recipes::{LockLayout, ReadWriteLock};
 use pinfold_testkit::ServerProcess;
-use std::pin::pin;
-use std::process::Stdio;
-use std::time::Duration;
 use tokio::time::{sleep, timeout};
+
+use super::Launcher;
+use crate::servers::{Server, temp_dir};
 
 /// The longest duration of the test. Only a failing test takes that long.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -1,10 +1,11 @@
 //! Checks that Pinfold reports the same `mntr` metrics as Apache ZooKeeper. A metric is exempt if
 //! the compatibility page lists it as missing.
 
-use anyhow::{Context, Result, ensure};
-use pinfold_cases::pattern::glob_matches;
 use std::collections::BTreeSet;
 use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use pinfold_cases::pattern::glob_matches;
 use xtask::build::workspace;
 
 const PAGE: &str = "docs/compatibility.md";

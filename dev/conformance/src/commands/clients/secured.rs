@@ -4,17 +4,19 @@
 //! client authenticate with each supported method and print their identities. The output must match
 //! `secured.expected`.
 
-use super::{check_output, script_path, tls};
-use crate::servers::{Server, temp_dir};
-use anyhow::{Context, Result};
-use pinfold_client::{Acl, Client, CreateMode, Options, Sasl, Tls};
-use pinfold_testkit::free_port;
 use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
+
+use anyhow::{Context, Result};
+use pinfold_client::{Acl, Client, CreateMode, Options, Sasl, Tls};
+use pinfold_testkit::free_port;
 use xtask::build::workspace;
 use xtask::step;
+
+use super::{check_output, script_path, tls};
+use crate::servers::{Server, temp_dir};
 
 const JAAS_PROPERTY: &str = "java.security.auth.login.config";
 const JAAS_CONFIG: &str = r#"

@@ -2,13 +2,15 @@
 //!
 //! This module builds the drivers. `dev/conformance/clients/sequences/compare.py` runs them.
 
-use super::{script_path, skip_on_error};
-use anyhow::Result;
 use std::path::Path;
 use std::process::Command;
+
+use anyhow::Result;
 use xtask::build::third_party::{KAZOO, zookeeper_mt_program};
 use xtask::build::{cache, capi, python, workspace};
 use xtask::step;
+
+use super::{script_path, skip_on_error};
 
 pub(super) fn run_all(address: &str, seeds: u32, failures: &mut Vec<String>) {
     let kazoo = cache::venv("kazoo", KAZOO);

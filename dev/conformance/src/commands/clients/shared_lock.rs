@@ -5,15 +5,17 @@
 //! also reads a shared record, appends its own letter, and writes the record back. If two holders
 //! overlapped, one write would overwrite the other and a letter would be missing.
 
-use super::{Launcher, java, kazoo, skip_on_error};
-use crate::servers::{Server, temp_dir};
+use std::process::Stdio;
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_recipes::{ElectionLayout, LeaderElection, Lock, LockLayout};
 use pinfold_testkit::ServerProcess;
-use std::process::Stdio;
-use std::time::Duration;
 use xtask::step;
+
+use super::{Launcher, java, kazoo, skip_on_error};
+use crate::servers::{Server, temp_dir};
 
 /// The number of times that each client acquires the lock.
 const ROUNDS: usize = 25;

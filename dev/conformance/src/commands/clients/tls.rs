@@ -2,15 +2,17 @@
 //!
 //! The output of each client must match `NAME_tls.expected`.
 
-use super::{check_output, script_path, skip_on_error};
-use crate::servers::Server;
-use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::{Context, Result};
 use xtask::build::third_party::KAZOO;
 use xtask::build::{cache, workspace};
 use xtask::step;
+
+use super::{check_output, script_path, skip_on_error};
+use crate::servers::Server;
 
 /// The C client's source files, apart from the generated one.
 const C_SOURCES: &str = "src/zookeeper.c src/recordio.c src/zk_log.c src/zk_hashtable.c \

@@ -8,23 +8,25 @@
 //! The mixed-language run also kills the master during the pause. A backup master in another
 //! language then has to reassign the task.
 
-use crate::commands::fail_if_any;
-use crate::servers::{Server, temp_dir};
-use anyhow::{Context, Result, anyhow, bail, ensure};
-use pinfold_client::{Client, Options};
-use pinfold_recipes::{TaskId, TaskQueue, TaskResult, submit};
-use rustix::fs::OFlags;
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use pinfold_client::{Client, Options};
+use pinfold_recipes::{TaskId, TaskQueue, TaskResult, submit};
+use rustix::fs::OFlags;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{sleep, timeout};
 use xtask::build::languages::{self, Program};
 use xtask::processes::{OutputLine, Processes};
 use xtask::step;
+
+use crate::commands::fail_if_any;
+use crate::servers::{Server, temp_dir};
 
 /// The example that provides the master and worker programs. Each of its tasks counts the words in
 /// a file.

@@ -1,12 +1,14 @@
 //! Runs the wire suite, either against a given address or against Pinfold and Apache ZooKeeper.
 
+use std::io::{ErrorKind, IsTerminal, Write, stdout};
+use std::process::{ExitCode, Stdio};
+
+use anyhow::{Result, ensure};
+use xtask::step;
+
 use crate::commands::fail_if_any;
 use crate::servers::{SUPERUSER, Server};
 use crate::suite::{self, Options, Verdict};
-use anyhow::{Result, ensure};
-use std::io::{ErrorKind, IsTerminal, Write, stdout};
-use std::process::{ExitCode, Stdio};
-use xtask::step;
 
 /// Short intervals, so that the checks of session expiry and znode collection finish quickly.
 const SETTINGS: &[(&str, &str)] =

@@ -1,14 +1,16 @@
 //! Tests that a Kafka broker keeps running while its ZooKeeper is replaced with Pinfold.
 
-use super::convert;
-use anyhow::{Context, Result, ensure};
-use pinfold_testkit::{ServerProcess, free_port};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use pinfold_testkit::{ServerProcess, free_port};
 use xtask::build::maven::{self, Jar};
 use xtask::build::{workspace, zookeeper};
 use xtask::step;
+
+use super::convert;
 
 /// Kafka 3.9 is the last release series that supports ZooKeeper.
 const JARS: &[Jar] = &[

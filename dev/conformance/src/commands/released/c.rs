@@ -5,14 +5,16 @@
 //! uses every name in the released header. We compile the stub once with the released header and
 //! once with the current header. `abidiff` then compares the two builds.
 
-use super::{Comparison, read, words};
-use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::{Context, Result, bail};
 use xtask::build::{capi, debian, workspace};
 use xtask::step;
+
+use super::{Comparison, read, words};
 
 /// The Debian packages for `abidiff` and its libraries. The list omits the libraries that come with
 /// a C compiler.

@@ -1,12 +1,14 @@
 //! Checks the commands, flags, defaults and exit statuses that `pinfold --help` documents.
 
-use super::Comparison;
-use super::list::{self, Entries};
-use anyhow::Result;
 use std::path::Path;
 use std::process::Command;
+
+use anyhow::Result;
 use xtask::build::workspace;
 use xtask::step;
+
+use super::Comparison;
+use super::list::{self, Entries};
 
 pub(super) const LIST: &str = "cli.txt";
 

@@ -1,11 +1,12 @@
 //! Checks the format versions against `docs/compatibility.md`. The code must write the versions
 //! that the page lists. The page must also list every released version as readable.
 
-use super::list::{self, Entries};
-use super::{Comparison, read, words};
 use anyhow::{Context, Result, ensure};
 use xtask::build::release::RELEASES;
 use xtask::build::workspace;
+
+use super::list::{self, Entries};
+use super::{Comparison, read, words};
 
 pub(super) const LIST: &str = "formats.txt";
 

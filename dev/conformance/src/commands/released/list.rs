@@ -3,11 +3,13 @@
 //! The line `a, b: text` is short for the two entries `a: text` and `b: text`. The line `# COMMIT`
 //! starts the section of a release. A section does not repeat the entries of earlier sections.
 
-use super::{fixtures, read};
-use anyhow::{Context, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+
+use anyhow::{Context, Result};
 use xtask::build::release::{RELEASES, Release};
+
+use super::{fixtures, read};
 
 /// A set of list entries. Each entry pairs a subject, such as `tickTime`, with a statement about
 /// that subject, such as `defaults to 3000`.

@@ -7,15 +7,17 @@
 //! an assertion from `compatible.ts`. As a result, the released signatures refer to the current
 //! types. A program that was written for the release would use the current types too.
 
-use super::{Comparison, read, words};
-use anyhow::{Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::{Result, bail};
 use xtask::build::{node, workspace};
 use xtask::files;
 use xtask::step;
+
+use super::{Comparison, read, words};
 
 /// The modules that `package.json` exports.
 const ENTRY_POINTS: &[&str] = &["index", "testing"];

@@ -1,10 +1,12 @@
 //! Compares the Python package with griffe, and exchanges the values of jobs with each release.
 
-use super::Comparison;
-use anyhow::Result;
 use std::process::Command;
+
+use anyhow::Result;
 use xtask::build::{cache, workspace};
 use xtask::step;
+
+use super::Comparison;
 
 pub(super) fn prepare() -> Result<Comparison> {
     let python = cache::venv("griffe", include_str!("requirements.txt"))?;

@@ -1,10 +1,12 @@
 //! Checks that the admin server still serves the released routes with the same status codes.
 
-use super::{Comparison, list};
+use std::process::Stdio;
+
 use anyhow::Result;
 use pinfold_testkit::{ServerProcess, free_port, http};
-use std::process::Stdio;
 use xtask::build::workspace;
+
+use super::{Comparison, list};
 
 const LIST: &str = "routes.txt";
 

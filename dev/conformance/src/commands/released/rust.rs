@@ -2,20 +2,22 @@
 //! released examples. The full check uses the `public-api` crate to list and compare all public
 //! items.
 
-use super::{Comparison, read, words};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
 use anyhow::{Context, Result};
 use cargo_metadata::Message;
 use public_api::PublicItem;
 use public_api::tokens::Token;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::Path;
-use std::process::Command;
 use xtask::build::release::{RELEASES, run_cargo};
 use xtask::build::{cache, workspace};
 use xtask::files;
 use xtask::step;
+
+use super::{Comparison, read, words};
 
 /// The crates that programs depend on.
 const CRATES: &[&str] = &["pinfold_client", "pinfold_recipes", "pinfold_server"];

@@ -4,11 +4,12 @@
 //! The check passes each setting directly to `Config`. To find the default, it compares the `Debug`
 //! output of the configuration with and without the setting.
 
-use super::Comparison;
-use super::list::{self, Entries};
 use anyhow::Result;
 use pinfold_server::config::reference::{REJECTED, SILENTLY_IGNORED, TOPICS, resolve};
 use pinfold_server::{Config, ServerError};
+
+use super::Comparison;
+use super::list::{self, Entries};
 
 pub(super) const LIST: &str = "settings.txt";
 

@@ -7,7 +7,12 @@
 
 mod cancellations;
 
-use super::{Comparison, read};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
@@ -15,13 +20,10 @@ use pinfold_recipes::{
     Overlap, Schedule, Schedules, SubmitOptions, TaskId, TaskOptions, TaskQueue,
 };
 use pinfold_server::embedded::Server;
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 use xtask::build::release::{RELEASES, Release, run_cargo};
 use xtask::build::{cache, workspace};
+
+use super::{Comparison, read};
 
 const SOURCE: &str = "dev/conformance/drivers/queue_process.rs";
 const ROOT: &str = "/shared";

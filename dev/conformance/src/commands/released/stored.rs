@@ -6,7 +6,13 @@
 //! archives add `till.db`, the outbox of the App that `till.py` describes, and the App of
 //! `turns.py`.
 
-use super::{Comparison, fixtures, read};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -18,17 +24,13 @@ use pinfold_testkit::ServerProcess;
 use pinfold_testkit::process::SUPER_DIGEST;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
-use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 use tokio::sync::Semaphore;
 use xtask::build::{python, workspace};
 use xtask::files;
 use xtask::step;
 use xtask::test::parallel;
+
+use super::{Comparison, fixtures, read};
 
 /// The credentials of the super user, who can read every znode.
 const SUPER_USER: &str = "super:admin";

@@ -6,18 +6,19 @@
 mod exclusions;
 mod selection;
 
-pub(super) use selection::Selection;
-
-use super::{read, rust};
-use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+pub(super) use selection::Selection;
 use xtask::build::release::Release;
 use xtask::build::{capi, node, python, workspace};
 use xtask::test::{executables, parallel};
 use xtask::{files, step};
+
+use super::{read, rust};
 
 /// The crates that the released tests of the `pinfold` program import.
 const CLI_DEPENDENCIES: &[&str] = &[
@@ -253,8 +254,9 @@ fn cli_filters(release: &Release, selection: &Selection) -> Result<Vec<String>> 
 
 #[cfg(test)]
 mod tests {
-    use super::{Outcomes, parse_pytest};
     use std::process::Command;
+
+    use super::{Outcomes, parse_pytest};
 
     #[test]
     fn runner_that_stops_early_is_an_error() {

@@ -1,10 +1,12 @@
 //! Runs the tests of aiozk, a client for Python's asyncio. They expect a running server.
 
+use std::process::Stdio;
+
+use anyhow::Result;
+
 use super::Args;
 use super::pytest::{self, Run};
 use crate::servers::Server;
-use anyhow::Result;
-use std::process::Stdio;
 
 const REQUIREMENTS: &str = include_str!("../../../clients/suites/requirements-aiozk.txt");
 

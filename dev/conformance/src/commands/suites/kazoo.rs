@@ -4,15 +4,17 @@
 //! run `java`. To test Pinfold, we put the script `dev/conformance/clients/suites/java` first on
 //! the `PATH`. The tests then run that script instead of the real `java`.
 
-use super::Args;
-use super::pytest::{self, Run};
-use crate::servers::Server;
-use anyhow::{Context, Result};
-use pinfold_testkit::free_port;
 use std::ffi::OsString;
 use std::net::TcpListener;
 use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use pinfold_testkit::free_port;
 use xtask::build::{workspace, zookeeper};
+
+use super::Args;
+use super::pytest::{self, Run};
+use crate::servers::Server;
 
 const REQUIREMENTS: &str = include_str!("../../../clients/suites/requirements-kazoo.txt");
 

@@ -1,8 +1,9 @@
 //! Aggregates test outcomes over several runs and compares them between the two servers.
 
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+
+use serde::Serialize;
 
 /// Maps each test of one run to its pytest outcome, such as `passed` or `skipped`.
 pub(super) type Outcomes = BTreeMap<String, String>;

@@ -1,14 +1,16 @@
 //! Runs pytest and collects the outcome of each test.
 
-use super::Args;
-use super::outcome::Outcomes;
-use crate::servers::{RunningServer, temp_dir};
-use anyhow::{Context, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use xtask::build::{cache, workspace};
+
+use super::Args;
+use super::outcome::Outcomes;
+use crate::servers::{RunningServer, temp_dir};
 
 /// Returns the directory with the pytest plugin, the `java` wrapper and the lists of passing tests.
 pub(super) fn support_dir() -> PathBuf {

@@ -1,7 +1,6 @@
 //! Checks of the byte layout of frames.
 
 use bytes::{BufMut, Bytes, BytesMut};
-
 use pinfold_proto::{ErrorCode, OpCode, jute};
 use pinfold_testkit::wire::{create, delete, encode, handshake, read, set};
 

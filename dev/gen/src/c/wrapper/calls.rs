@@ -3,12 +3,14 @@
 //! The client has one class, and so does each type of handle. Some recipes are identified by a
 //! znode path instead of a handle. Each of those recipes also has a class.
 
+use std::fmt::Write as _;
+
+use pinfold_glue::api::{API, Arg, Kind, NULL_ON_TIMEOUT, Operation};
+
 use super::parameter::Parameter;
 use super::{comment, list};
 use crate::c::comment::with_c_error_names;
 use crate::c::{pascal, recipes};
-use pinfold_glue::api::{API, Arg, Kind, NULL_ON_TIMEOUT, Operation};
-use std::fmt::Write as _;
 
 /// A C++ class that owns the handle of a running recipe or watch.
 struct Handle {

@@ -1,10 +1,12 @@
 //! Generates the C++ option structs and their conversions to the C option structs.
 
+use std::fmt::Write as _;
+
+use pinfold_glue::api::{API, Arg, Kind};
+
 use super::parameter::{value_type, without_unit};
 use super::{comment, default};
 use crate::c::{pascal, singular};
-use pinfold_glue::api::{API, Arg, Kind};
-use std::fmt::Write as _;
 
 const HEAD: &str = "\n// ---- Options ----\n\n";
 

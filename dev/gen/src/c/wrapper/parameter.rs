@@ -1,7 +1,8 @@
 //! Maps an argument in the API table to a C++ parameter and to the expression passed to C.
 
-use super::default;
 use pinfold_glue::api::{Arg, Kind};
+
+use super::default;
 
 pub(super) struct Parameter {
     /// The C++ declaration, without the default value.

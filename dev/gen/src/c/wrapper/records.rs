@@ -1,11 +1,13 @@
 //! Generates the C++ structs for records and the functions that read them from a reply.
 
+use std::fmt::Write as _;
+
+use pinfold_glue::api::{API, FieldType, Kind, RecordType};
+
 use super::comment;
 use super::parameter::{value_type, without_unit};
 use crate::c::comment::{NULL_INDICATORS, accessor};
 use crate::c::{pascal, singular};
-use pinfold_glue::api::{API, FieldType, Kind, RecordType};
-use std::fmt::Write as _;
 
 const RESULTS: &str = include_str!("../../../../../bindings/cpp/results.hpp.in");
 

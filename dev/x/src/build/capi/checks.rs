@@ -1,13 +1,15 @@
 //! Checks that the installed C library works with linkers, compilers and CMake.
 
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use fs_err as fs;
+
 use crate::build::binary::Binary;
 use crate::build::target::Target;
 use crate::build::workspace;
 use crate::step;
-use anyhow::{Result, ensure};
-use fs_err as fs;
-use std::path::Path;
-use std::process::Command;
 
 /// Checks that the shared library exports exactly the symbols in `include/pinfold.symbols`.
 pub(super) fn symbols(prefix: &Path) -> Result<()> {

@@ -1,14 +1,16 @@
 //! Compiles and runs the repository's C and C++ programs against an installed library.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use fs_err as fs;
+
 use crate::build::workspace;
 use crate::files;
 use crate::step::{self, Platform};
 use crate::test::deadline;
-use anyhow::{Context, Result, ensure};
-use fs_err as fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 
 /// Compiler flags for every C and C++ source in this repository. Many callbacks have no use for
 /// their `user_data`.

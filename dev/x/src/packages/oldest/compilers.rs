@@ -1,12 +1,14 @@
 //! Compiles the C and C++ programs with the oldest supported compilers.
 
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::Minimum;
 use crate::build::target::{Cpu, OperatingSystem, Target};
 use crate::build::{cache, workspace};
 use crate::packages::Job;
 use crate::{files, step};
-use anyhow::Result;
-use std::process::Command;
 
 pub(super) const COMPILERS: &[Minimum] =
     &[Minimum::new("gcc", "gxx_linux-64=8.5"), Minimum::new("clang", "clangxx=10")];

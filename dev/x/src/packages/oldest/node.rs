@@ -1,15 +1,17 @@
 //! Tests the Node package with the oldest Node, TypeScript, libraries and PostgreSQL.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use fs_err as fs;
+
 use super::Minimum;
 use crate::build::installation::Installation;
 use crate::build::postgres::Postgres;
 use crate::build::{node, third_party, workspace};
 use crate::packages::{Job, node_outbox};
 use crate::{files, step};
-use anyhow::{Result, ensure};
-use fs_err as fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// conda-forge has no build of Node 20.0.
 pub(super) const NODE: Minimum = Minimum::new("Node", "nodejs=20.1");

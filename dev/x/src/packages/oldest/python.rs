@@ -1,12 +1,14 @@
 //! Tests the Python package with the oldest Python and libraries.
 
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::Minimum;
 use crate::packages::Job;
 use crate::packages::frameworks;
 use crate::packages::python_environment::PythonEnvironment;
 use crate::step;
-use anyhow::Result;
-use std::process::Command;
 
 pub(super) const PYTHON: Minimum = Minimum::new("Python", "python=3.10");
 

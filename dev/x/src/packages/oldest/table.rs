@@ -1,13 +1,15 @@
 //! Compares the minimums in the manual with the pins of the tests and with the manifests.
 
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+use serde_json::Value;
+
 use super::{compilers, node, python};
 use crate::build::{cache, kotlin, workspace};
 use crate::packages::{Job, spring_boot};
 use crate::step;
-use anyhow::{Context, Result};
-use fs_err as fs;
-use serde_json::Value;
-use std::collections::BTreeMap;
 
 const PAGE: &str = "docs/reference/platforms.md";
 const HEADER: &str = "| Software | Oldest | Newest |";

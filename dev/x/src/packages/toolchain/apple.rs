@@ -3,13 +3,15 @@
 //! Zig's own Mach-O linker ignores the list of exported symbols, so a library would export all of
 //! its Rust code. We therefore let zig's clang drive the LLD that comes with rustc.
 
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use fs_err as fs;
+
 use super::{CROSS_TOOLS, standard_library, zig_dir};
 use crate::build::cache;
 use crate::build::target::Target;
 use crate::files;
-use anyhow::Result;
-use fs_err as fs;
-use std::path::{Path, PathBuf};
 
 /// Returns a program that cargo can use as the linker for `target`.
 pub(super) fn linker(target: Target) -> Result<PathBuf> {

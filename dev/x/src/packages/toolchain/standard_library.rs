@@ -1,11 +1,13 @@
 //! Installs Rust's standard library for a target, and finds the programs that come with it.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
 use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::step;
-use anyhow::{Context, Result};
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// Makes the standard library for `target` available, and returns the flags that rustc needs to
 /// find it. A missing library is downloaded from conda-forge into the cache. With `CI=true`, rustup

@@ -10,19 +10,19 @@ mod write;
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use pinfold_client::{Acl, Client};
-
-use super::{BATCH_SIZE, text};
-use crate::commands::Failure;
 pub(in crate::commands) use access::{Access, check_acls};
+use bytes::Bytes;
 pub(in crate::commands) use counters::{MAX_SEQUENCE, include_skips, too_large_counter};
 pub(in crate::commands) use jobs::ChangedJobs;
+use pinfold_client::{Acl, Client};
 pub(in crate::commands) use plan::{Plan, ZnodeWrite};
 pub(in crate::commands) use read::{
     Found, FoundTree, keep_copyable, list_tree, read_listed, read_paths, read_tree,
 };
 pub(in crate::commands) use write::write_all;
+
+use super::{BATCH_SIZE, text};
+use crate::commands::Failure;
 
 /// The amount of data after which a batch of requests ends, in bytes.
 const BATCH_BYTES: usize = 4 << 20;

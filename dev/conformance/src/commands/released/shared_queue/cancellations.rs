@@ -4,14 +4,16 @@
 //! The released worker is a process. The current one belongs to an App in this process, whose
 //! handlers run until the check frees their slots.
 
-use super::{POLL_INTERVAL, QueueProcess, VERSIONS};
+use std::path::PathBuf;
+
 use anyhow::{Context, Result, bail, ensure};
 use pinfold_client::{Client, Options};
 use pinfold_recipes::{
     AppHost, Assignment, Cause, HandlerOutcome, HostHandle, TaskId, TaskOptions, TaskQueue,
     TaskState, WorkerEvent,
 };
-use std::path::PathBuf;
+
+use super::{POLL_INTERVAL, QueueProcess, VERSIONS};
 
 const ROOT: &str = "/cancelled";
 const RELEASED: usize = 0;

@@ -1,8 +1,9 @@
 //! Reads the list of released tests that need not pass. The list itself describes its format.
 
+use anyhow::{Result, bail, ensure};
+
 use super::Outcomes;
 use crate::commands::released;
-use anyhow::{Result, bail, ensure};
 
 pub(super) const LIST: &str = "excluded-tests.txt";
 

@@ -3,15 +3,17 @@
 //! A file is *edited* if one of its released lines has since been changed or removed. If neither a
 //! test file nor anything that it uses is edited, its current version has all the released tests.
 
-use super::super::words;
-use anyhow::Result;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use anyhow::Result;
 use xtask::build::release::Release;
 use xtask::build::workspace;
 use xtask::{files, step};
+
+use super::super::words;
 
 /// The directories whose files the tests of any suite read or run.
 const FIXTURES: [&str; 2] = ["examples", "dev/process"];
