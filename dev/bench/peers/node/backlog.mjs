@@ -24,6 +24,7 @@ export const concurrency = numbers[0];
  * @property {(payloads: string[]) => Promise<unknown>} [warmUp] Runs tasks in a worker that has a
  *   process of its own, and suspends it until the drain.
  * @property {(payloads: string[]) => Promise<string[]>} submit Submits tasks and returns their IDs.
+ * @property {() => Promise<unknown>} [prepare] Prepares the drain. Its time does not count.
  * @property {(count: number) => Promise<void>} drain Starts the worker, and waits until `count`
  *   results are stored. The worker keeps running.
  * @property {(ids: string[]) => Promise<string[]>} results Reads stored results.
@@ -54,6 +55,7 @@ async function runPhases(queue, tasks, singles) {
   const submit = await time(async () => {
     for (const batch of batches) ids.push(await queue.submit(batch));
   });
+  await queue.prepare?.();
   console.log("drain started");
   const drain = await time(() => queue.drain(tasks));
   console.log("drain ended");

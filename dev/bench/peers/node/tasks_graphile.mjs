@@ -11,12 +11,12 @@ const { Logger, makeWorkerUtils, run } = require("graphile-worker");
 
 const POLL_MS = 2;
 
-// The settings of Graphile Worker's own performance test with batching.
+// The settings of Graphile Worker's own performance test, with a larger and faster local queue.
 const worker = {
   connectionString: `postgres://postgres@${encodeURIComponent(address)}/postgres`,
   concurrentJobs: 24,
   maxPoolSize: 25,
-  localQueue: { size: 500, refetchDelay: { durationMs: 10 } },
+  localQueue: { size: 5000 },
   completeJobBatchDelay: 0,
   failJobBatchDelay: 0,
 };
