@@ -7,7 +7,7 @@ from typing import Any
 
 from ..job_info import JobFailure
 from .labels import load_labelled
-from .values import TYPE_MARK, MismatchError
+from .values import TYPE_MARK, MismatchError, contains
 
 _TYPE = "pinfold.JobFailure"
 _FIELDS = {field.name for field in dataclasses.fields(JobFailure)}
@@ -16,8 +16,7 @@ _FIELDS = {field.name for field in dataclasses.fields(JobFailure)}
 def load_call(payload: str | bytes) -> Any:
     """Parses a payload. Its failures become instances, which no codec mistakes for a result."""
     call = load_labelled(payload)
-    has_failure = _TYPE in payload if isinstance(payload, str) else _TYPE.encode() in payload
-    return _with_failures(call) if has_failure else call
+    return _with_failures(call) if contains(payload, _TYPE) else call
 
 
 def _with_failures(data: Any) -> Any:
