@@ -103,7 +103,7 @@ test("a signal that is first read after the end of its hold has the first reason
   const deleted = await lock.acquire();
   await rival.delete(deleted.path);
   while (deleted.isHeld) await client.exists("/");
-  await deleted.release();
+  await assert.rejects(deleted.release(), failing("CLAIM_LOST"));
   assert.equal(deleted.signal, deleted.signal);
   assert.doesNotMatch(await deleted.lost(), /released/);
 });

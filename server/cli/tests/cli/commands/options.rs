@@ -162,9 +162,9 @@ fn chroot_after_each_address_is_reported_with_its_correct_form() {
     let server = server();
     let address = server.address();
     let mut command = pinfold(&server, &["ls", "/"]);
-    let output = command.env("PINFOLD_HOSTS", format!("{address}/app,{address}/app")).output();
+    command.env("PINFOLD_HOSTS", format!("{address}/app,{address}/app")).env_remove("PINFOLD_LOG");
 
-    let output = output.unwrap();
+    let output = command.output().unwrap();
     let [warning, error] = text(&output.stderr).lines().collect::<Vec<_>>()[..] else {
         panic!("{output:?}")
     };
