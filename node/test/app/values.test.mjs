@@ -197,8 +197,8 @@ test("a payload in another encoding fails with the name of that encoding", async
   const queue = new TaskQueue(await connect(t), app.root);
   const call = '\ufeff{"args": [1]}';
   for (const [encoding, reason] of [
-    ["utf8", /byte order mark;/],
-    ["utf16le", /in UTF-16;/],
+    ["utf8", /task "echo" is not JSON: .*byte order mark;/s],
+    ["utf16le", /task "echo" is not JSON: .*in UTF-16;/s],
   ]) {
     const id = await queue.submit(Buffer.from(call, encoding), { name: "echo" });
     await assert.rejects(app.job(id).result(), reason);

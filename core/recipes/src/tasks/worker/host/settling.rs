@@ -141,8 +141,8 @@ impl HostHandle {
         })
     }
 
-    /// Replaces the reason of a permanent failure if an App cannot decode the encoding of
-    /// `payload`. A JSON parser reports only an unexpected character.
+    /// Adds the encoding of `payload` to the reason of a permanent failure, if an App cannot decode
+    /// it. A JSON parser reports only an unexpected character.
     fn blame_encoding(&self, payload: &[u8], settlement: &mut Settlement) {
         // Only the worker of an App outlasts outages. Any other accepts arbitrary bytes.
         if let Settlement::Failed(failure) = settlement
@@ -150,7 +150,7 @@ impl HostHandle {
             && self.held_tasks.outlasts_outages.load(Ordering::Relaxed)
             && let Some(reason) = misencoded_payload(payload)
         {
-            failure.reason = reason;
+            failure.reason += &format!("; {reason}");
         }
     }
 }
