@@ -66,6 +66,14 @@ const ACCEPTED: &[(&str, &str)] = &[
     // These sealed traits are unchanged too. The one required method of each is hidden.
     ("a50ef20c", "pinfold_recipes::Arguments has only the required methods {}"),
     ("a50ef20c", "pinfold_recipes::Parameters has only the required methods {}"),
+    // Only Pinfold's own crates use these two types, whose exports are hidden.
+    ("a50ef20c", r#"pinfold_client::HeadPage has only the fields {"children", "has_more"}"#),
+    (
+        "a50ef20c",
+        "pinfold_recipes::Query has only the variants {\"Count\", \"CountMarks\", \"Delete(0)\", \
+         \"Fail(error id)\", \"Find(0)\", \"List(limit too_large waiting)\", \"ListFirst(0)\", \
+         \"MarkWithRow(0)\", \"MarkWithView\", \"Read(0)\"}",
+    ),
     // The default is still one day. It is a constant, so that an explicit value can be recognized.
     ("4478510d", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
     // pytest supplies the parameters of a fixture.

@@ -113,10 +113,13 @@ pub(super) fn run(name: &str, suite: Suite, is_complete: bool) -> Result<()> {
 }
 
 pub(super) fn python(release: &Release, selection: &Selection) -> Result<Option<Suite>> {
+    // These folders need other libraries, and pytest's settings leave them out too.
+    let separate =
+        ["python/tests/frameworks", "python/tests/unsupported"].map(|it| release.path(it));
     let mut tests = files::below(&release.path("python/tests"))?;
     tests.retain(|file| {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        name.starts_with("test_") && !file.starts_with(release.path("python/tests/frameworks"))
+        name.starts_with("test_") && !separate.iter().any(|folder| file.starts_with(folder))
     });
     let tests = selection.apply(release, "python/tests", tests)?;
     if tests.is_empty() {
