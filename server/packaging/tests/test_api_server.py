@@ -12,6 +12,7 @@ from typing import Any
 from containers import Containers, manifests, run, wait_until
 
 TOKEN = "test"
+CONTROLLERS = ("CronJob", "Deployment", "StatefulSet")
 API_SERVER = [
     "kube-apiserver",
     "--bind-address=127.0.0.1",
@@ -51,8 +52,9 @@ def create(containers: Containers, item: Any) -> tuple[int, str]:
 
 
 def pod_of(controller: Any) -> Any:
-    """Returns a pod as the controller of a Deployment or a StatefulSet would create it."""
-    spec, name = controller["spec"], controller["metadata"]["name"]
+    """Returns a pod as a Deployment, a StatefulSet or a CronJob would create it."""
+    spec = controller["spec"].get("jobTemplate", controller)["spec"]
+    name = controller["metadata"]["name"]
     claims = [claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates", [])]
     volumes = [{"name": it, "persistentVolumeClaim": {"claimName": it}} for it in claims]
     pod = spec["template"]["spec"]
@@ -73,8 +75,8 @@ def test_restricted_namespace_accepts_every_object_and_pod(containers: Container
 
     # Only a cluster with KEDA knows the autoscaler's kind.
     objects = [item for (kind, _), item in manifests().items() if kind != "ScaledObject"]
-    pods = [pod_of(item) for item in objects if "template" in item.get("spec", {})]
-    assert len(pods) == 3
+    pods = [pod_of(item) for item in objects if item["kind"] in CONTROLLERS]
+    assert len(pods) == 4
     for item in objects + pods:
         status, text = create(containers, item)
         assert status == 201, text

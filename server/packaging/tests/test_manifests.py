@@ -77,6 +77,14 @@ def test_prometheus_accepts_its_configuration_and_mounts_the_token(tmp_path: Pat
     run("promtool", "check", "config", tmp_path / "prometheus.yml")
 
 
+def test_backup_and_maintenance_use_the_image_and_the_user_of_the_servers() -> None:
+    server = OBJECTS["StatefulSet", "pinfold"]["spec"]["template"]["spec"]
+    backup = OBJECTS["CronJob", "pinfold-backup"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    for pod in (backup, OBJECTS["Pod", "pinfold-maintenance"]["spec"]):
+        assert pod["containers"][0]["image"] == server["containers"][0]["image"]
+        assert pod["securityContext"].items() >= server["securityContext"].items()
+
+
 def admits(app: str, port: int, peer: Any) -> bool:
     rules = OBJECTS["NetworkPolicy", app]["spec"]["ingress"]
     return any(peer in rule["from"] and {"port": port} in rule.get("ports", []) for rule in rules)
