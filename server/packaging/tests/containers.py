@@ -64,7 +64,8 @@ def services(file: Path) -> dict[str, Any]:
 
 def manifests() -> dict[tuple[str, str], Any]:
     """Returns the objects of all Kubernetes manifests, by kind and name."""
-    files = [file for file in PACKAGING.rglob("*.yaml") if file.name != "compose.yaml"]
+    candidates = [*PACKAGING.glob("*.yaml"), *PACKAGING.glob("worker/*.yaml")]
+    files = [file for file in candidates if file.name != "compose.yaml"]
     objects = [it for file in files for it in yaml.safe_load_all(file.read_text())]
     return {(it["kind"], it["metadata"]["name"]): it for it in objects}
 

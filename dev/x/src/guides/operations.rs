@@ -3,12 +3,14 @@
 
 mod machines;
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+
 use super::Args;
 use crate::build::{cache, debian, languages, python, workspace};
 use crate::step;
-use anyhow::Result;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 const COMPOSE: &[&str] = &["docker-compose=5.5.1"];
 const KUBERNETES: &[&str] = &["kubernetes-server=1.34.3", "etcd=3.4.16", "openssl"];
@@ -68,7 +70,8 @@ fn test_kubernetes() -> Result<()> {
 
 fn test_machines() -> Result<()> {
     machines::check_host()?;
-    let mut pytest = pytest(&[MACHINE_TESTS, "-rs"], Vec::new())?;
+    let node = vec![conda_programs("conda-node", machines::NODE_PACKAGES)?];
+    let mut pytest = pytest(&[MACHINE_TESTS, "-rs"], [node, prometheus()?].concat())?;
     pytest.env("PINFOLD_GUEST_ROOT", machines::guest_root()?);
     step::run(pytest.env(machines::PACKAGES_VARIABLE, machines::packages()?))
 }

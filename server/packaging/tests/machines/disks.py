@@ -13,6 +13,7 @@ from packages import Packages
 FILES = Path(__file__).with_name("files")
 PREVIOUS_PACKAGE = "/root/previous.deb"
 SOURCES = [".cargo", "bindings", "core", "dev", "examples", "python", "server"]
+OPTIONAL_UNITS = ["containerd.service", "docker.service", "docker.socket", "etcd.service"]
 UNUSED_UNITS = [
     *("getty.target", "timers.target", "ldconfig.service", "modprobe@.service"),
     *("systemd-binfmt.service", "systemd-logind.service", "dev-hugepages.mount"),
@@ -20,8 +21,8 @@ UNUSED_UNITS = [
 ]
 
 
-def prepare(debian: Path, packages: Packages, directory: Path) -> Disks:
-    """Creates the disks in `directory`, from a copy of the Debian system in `debian`."""
+def install(debian: Path, packages: Packages, directory: Path) -> Path:
+    """Returns the guests' system, which it creates in `directory` from the one in `debian`."""
     system = directory / "system"
     run("cp", "--archive", debian, system)
     configure(system)
@@ -29,8 +30,13 @@ def prepare(debian: Path, packages: Packages, directory: Path) -> Disks:
     add_application(system, packages.wheel)
     base_images.build(system, packages, directory)
     shutil.copy(packages.previous, system / PREVIOUS_PACKAGE.removeprefix("/"))
+    return system
 
-    [kernel] = debian.glob("boot/vmlinuz-*")
+
+def create(system: Path) -> Disks:
+    """Creates the disks next to the guests' `system`."""
+    [kernel] = system.glob("boot/vmlinuz-*")
+    directory = system.parent
     disks = Disks(kernel, system=directory / "system.img", data=directory / "data.img")
     run("mke2fs", "-t", "ext4", "-d", system, disks.system, "6G")
     run("mke2fs", "-t", "ext4", "-L", "pinfold", disks.data, "1G")
@@ -47,7 +53,7 @@ def configure(system: Path) -> None:
     (system / "etc/resolv.conf").write_text("")
     run("chroot", system, "systemd-machine-id-setup")
 
-    run("chroot", system, "systemctl", "disable", "containerd", "docker.service", "docker.socket")
+    run("chroot", system, "systemctl", "disable", *OPTIONAL_UNITS)
     run("chroot", system, "systemctl", "mask", *UNUSED_UNITS)
 
 

@@ -18,10 +18,7 @@ HOST_PATIENCE = 3600
 
 QEMU = [
     "qemu-system-x86_64",
-    *("-accel", "tcg", "-cpu", "Nehalem", "-m", "1536"),
-    # The guest's clock advances by 1 ns for each instruction. The guest therefore sees a machine of
-    # ordinary speed, however slow the emulation is, and every timeout can keep its real value.
-    *("-icount", "shift=0"),
+    *("-accel", "tcg", "-cpu", "Nehalem"),
     *("-nodefaults", "-display", "none", "-nic", "none", "-device", "virtio-rng-pci"),
     # Writes go to temporary files, so every guest starts with the same disks.
     "-snapshot",
@@ -45,6 +42,30 @@ class Disks:
 
 
 @dataclass(frozen=True)
+class Machine:
+    """The memory and the clock of a guest.
+
+    The clock advances by 1 ns for each instruction. The guest therefore sees a machine of ordinary
+    speed, however slow the emulation is, and every timeout can keep its real value.
+    """
+
+    memory_mib: int
+    skips_idle_time: bool = False
+    """Whether the clock of an idle guest jumps to its next timer, instead of following the host."""
+
+    def options(self) -> list[str]:
+        """Returns the options for QEMU, including the kernel's command line."""
+        clock, kernel = "shift=0", KERNEL_OPTIONS
+        if self.skips_idle_time:
+            # A wait for the disk is idle time too. The periodic tick keeps each jump short.
+            clock, kernel = f"{clock},sleep=off", [*kernel, "nohz=off"]
+        return ["-m", str(self.memory_mib), "-icount", clock, "-append", " ".join(kernel)]
+
+
+SMALL_MACHINE = Machine(memory_mib=1536)
+
+
+@dataclass(frozen=True)
 class Result:
     """The outcome of a script."""
 
@@ -60,6 +81,7 @@ class Guest:
         port.settimeout(HOST_PATIENCE)
         self._port = port
         self._replies = port.makefile("rb")
+        self._exports = ""
         self._wait_for_boot()
 
     def attempt(self, script: str) -> Result:
@@ -79,6 +101,10 @@ class Guest:
         loop = f"until {command}; do sleep 1; done"
         self.run(f"timeout {GUEST_PATIENCE} bash -c {shlex.quote(loop)}")
 
+    def export(self, name: str, value: str) -> None:
+        """Sets a variable for all later scripts."""
+        self._exports += f"export {name}={shlex.quote(value)}\n"
+
     def write(self, path: str, text: str) -> None:
         """Creates a file and its directory."""
         self.run(f"printf %s {shlex.quote(text)} | install -D -m 644 /dev/stdin {path}")
@@ -96,7 +122,7 @@ class Guest:
             pass
 
     def _send(self, script: str) -> None:
-        self._port.sendall(b64encode(script.encode()) + b"\n")
+        self._port.sendall(b64encode(f"{self._exports}{script}".encode()) + b"\n")
 
     def _receive(self) -> bytes:
         line = self._replies.readline()
@@ -105,12 +131,13 @@ class Guest:
 
 
 @contextmanager
-def boot(disks: Disks, console: Path) -> Iterator[Guest]:
+def boot(disks: Disks, console: Path, machine: Machine = SMALL_MACHINE) -> Iterator[Guest]:
     """Yields a new guest, whose console is written to the file `console`."""
     host_end, guest_end = socket.socketpair()
     command = [
         *QEMU,
-        *("-kernel", str(disks.kernel), "-append", " ".join(KERNEL_OPTIONS)),
+        *machine.options(),
+        *("-kernel", str(disks.kernel)),
         # The kernel has the NVMe driver built in, so it needs no initial RAM disk.
         *("-drive", f"file={disks.system},format=raw,if=none,id=system"),
         *("-device", "nvme,drive=system,serial=system"),

@@ -1,4 +1,4 @@
-"""Starts the job of files/tasks.py in a guest, and reads its result."""
+"""Starts the jobs of files/tasks.py in a guest, and reads their results."""
 
 from __future__ import annotations
 
@@ -20,12 +20,33 @@ def result(guest: Guest, job_id: str) -> str:
     return evaluate(guest, f"tasks.app.job('{job_id}').result(timeout={GUEST_PATIENCE})")
 
 
-def run(guest: Guest) -> str:
-    """Runs the job to its end without a shutdown, and returns its result."""
-    job_id = start(guest)
+def finish(guest: Guest, job_id: str) -> str:
+    """Lets the job take its last step, and returns its result."""
     guest.run(ANNOUNCE_STOP)
     return result(guest, job_id)
 
 
+def run(guest: Guest) -> str:
+    """Runs the job to its end without a shutdown, and returns its result."""
+    return finish(guest, start(guest))
+
+
+def reset(guest: Guest) -> None:
+    """Deletes the znodes of an earlier job, so that another one can run."""
+    for name in {"started", "stopping"} & set(guest.run("pinfold ls /").split()):
+        guest.run(f"pinfold delete /{name}")
+
+
+def leak(guest: Guest) -> str:
+    """Runs the job that allocates memory without end, and returns its error."""
+    attempt = guest.attempt(printing(f"tasks.leak.submit().result(timeout={GUEST_PATIENCE})"))
+    assert attempt.status != 0, attempt.output
+    return attempt.errors.splitlines()[-1]
+
+
 def evaluate(guest: Guest, expression: str) -> str:
-    return guest.run(f'cd /srv/shop && venv/bin/python -c "import tasks; print({expression})"')
+    return guest.run(printing(expression))
+
+
+def printing(expression: str) -> str:
+    return f'cd /srv/shop && venv/bin/python -c "import tasks; print({expression})"'

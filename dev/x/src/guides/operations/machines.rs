@@ -1,12 +1,14 @@
 //! Provides what the tests in server/packaging/tests/machines need: a Debian system for their
 //! guests, and Pinfold's packages.
 
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
 use crate::build::target::{Cpu, Target};
 use crate::build::{cache, debian, workspace};
 use crate::step;
-use anyhow::{Result, ensure};
-use std::path::PathBuf;
-use std::process::Command;
 
 /// The variable that names a directory with the Debian package and the wheel.
 pub(super) const PACKAGES_VARIABLE: &str = "PINFOLD_PACKAGES";
@@ -22,13 +24,17 @@ const HOST_TOOLS: &[(&str, &str)] = &[
 
 const GUEST_RELEASE: &str = "trixie";
 const GUEST_PACKAGES: &[&str] = &[
+    "busybox-static",
     "ca-certificates",
+    "containernetworking-plugins",
     "curl",
     "dbus",
     "docker-buildx",
     "docker-cli",
     "docker-compose",
     "docker.io",
+    "etcd-server",
+    "iproute2",
     "kmod",
     "libnss-systemd",
     "linux-image-cloud-amd64",
@@ -39,6 +45,10 @@ const GUEST_PACKAGES: &[&str] = &[
     "tiny-initramfs",
     "udev",
 ];
+
+/// The conda-forge packages of the guest that is a Kubernetes node.
+pub(super) const NODE_PACKAGES: &[&str] =
+    &["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "coredns=1.8.4"];
 
 /// Fails if this machine cannot run the guests, and names the packages that it lacks.
 pub(super) fn check_host() -> Result<()> {

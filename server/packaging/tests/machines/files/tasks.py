@@ -1,4 +1,4 @@
-"""The application of the guests' workers. Its one job ends in the middle of a shutdown."""
+"""The application of the guests' workers. The job `charge` ends in the middle of a shutdown."""
 
 import getpass
 import time
@@ -7,6 +7,7 @@ import pinfold
 
 LAST_STEP_SECONDS = 5
 """Longer than a server takes to stop, and shorter than a worker's default grace period."""
+LEAK_STEP_BYTES = 16 << 20
 
 app = pinfold.App("/shop")
 
@@ -21,3 +22,12 @@ def charge() -> str:
 
     time.sleep(LAST_STEP_SECONDS)
     return getpass.getuser()
+
+
+@app.task(max_attempts=1)
+def leak() -> None:
+    """Allocates memory until its process is killed."""
+    blocks = []
+    while True:
+        blocks.append(b"x" * LEAK_STEP_BYTES)
+        time.sleep(0.05)
