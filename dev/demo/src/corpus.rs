@@ -100,7 +100,7 @@ fn default_dirs() -> Result<Vec<PathBuf>> {
 
 fn walk(dir: &Path, files: &mut Vec<String>) -> Result<()> {
     // Skip build output and downloads, which may change while the demo runs.
-    let skipped = [".git", "target", "node_modules", ".venv", "__pycache__"];
+    let skipped = [".git", "target", "node_modules", ".venv", "__pycache__", ".pytest_cache"];
     for entry in fs::read_dir(dir).with_context(|| dir.display().to_string())? {
         let entry = entry.with_context(|| dir.display().to_string())?;
         let kind = entry.file_type().with_context(|| dir.display().to_string())?;
