@@ -197,10 +197,11 @@ impl Pipeline {
         };
 
         format!(
-            "the ensemble has no leader: {reason}; if a majority of the voters {voters:?} has lost \
-             its data for good, stop all servers, run `pinfold restore DATA_DIR NEW_DIR` on the \
-             server with the newest data, start it on NEW_DIR, and then start the others with a \
-             dataDir that contains only myid; this loses the writes that it had not received"
+            "the ensemble has no leader: {reason}; if another server is ready, wait until it \
+             reaches this one; if a majority of the voters {voters:?} has lost its data for good, \
+             stop all servers, run `pinfold restore DATA_DIR NEW_DIR` on the server with the \
+             newest data, start it on NEW_DIR, and then start the others with a dataDir that \
+             contains only myid; this loses the writes that it had not received"
         )
     }
 
