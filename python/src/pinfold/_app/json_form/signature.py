@@ -39,6 +39,8 @@ MAX_PAYLOAD_BYTES = 1_000_000
 _LAST_RESORT = "ignore_unknown_fields"
 """The key of a payload that every worker has declined because it has an unknown field."""
 
+_CALL_KEYS = frozenset(("args", "kwargs", _LAST_RESORT))
+
 _MAX_FALLBACK_BYTES = MAX_PAYLOAD_BYTES // 2
 """The size up to which a payload with results is sure to fit into the record of its job."""
 
@@ -186,17 +188,19 @@ class Signature:
     def decode_arguments(self, call: Any) -> tuple[Arguments, str | None]:
         """Returns the arguments in a parsed payload, and a message if they have lost a field."""
         try:
-            stored = _split_call(call)
+            args, kwargs = _split_call(call)
         except MismatchError as error:
             raise Declined(self._describe(error, "the payload")) from None
         try:
-            arguments = self._convert(*stored, "decode")
+            arguments = self._convert(args, kwargs, "decode")
         except TypeError as error:
             if isinstance(call, Labelled):
                 with suppress(TypeError):
-                    return self._convert(*stored, _DECODE_NEWER), str(error)
+                    return self._convert(args, kwargs, _DECODE_NEWER), str(error)
             raise Declined(str(error)) from None
-        return arguments, self._find_loss(arguments, stored) if "pydantic" in sys.modules else None
+        if "pydantic" not in sys.modules:
+            return arguments, None
+        return arguments, self._find_loss(arguments, Arguments(args, kwargs))
 
     def _decode_failure(self, call: Any, error_type: str) -> Arguments | None:
         """Returns as much of the argument of an ``on_failure`` task as the function accepts."""
@@ -372,11 +376,11 @@ def _decode_either(codec: Codec, for_results: Codec, data: Any) -> Any:
     return (for_results if isinstance(data, Labelled) else codec).decode(data)
 
 
-def _split_call(call: Any) -> Arguments:
-    if isinstance(call, dict) and call.keys() <= {"args", "kwargs", _LAST_RESORT}:
+def _split_call(call: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    if isinstance(call, dict) and _CALL_KEYS.issuperset(call):
         args, kwargs = call.get("args", []), call.get("kwargs", {})
         if isinstance(args, list) and isinstance(kwargs, dict):
-            return Arguments(tuple(args), kwargs)
+            return tuple(args), kwargs
     raise MismatchError('must have the form {"args": [...], "kwargs": {...}}')
 
 
