@@ -107,3 +107,10 @@ test("a signal that is first read after the end of its hold has the first reason
   assert.equal(deleted.signal, deleted.signal);
   assert.doesNotMatch(await deleted.lost(), /released/);
 });
+
+test("a hold can be disposed of through a proxy", async (t) => {
+  const client = await connect(t);
+  const lock = new Lock(client, `${await room(client)}/lock`);
+  await new Proxy(await lock.acquire(), {})[Symbol.asyncDispose]();
+  assert.deepEqual(await lock.participants(), []);
+});
