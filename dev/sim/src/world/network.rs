@@ -283,7 +283,7 @@ impl Network {
             return Err(io::ErrorKind::AddrInUse.into());
         }
         inner.listeners.insert(at, AcceptQueue::default());
-        Ok(Listener { network: self.clone(), at })
+        Ok(Listener { network: self.clone(), at, disk: None })
     }
 }
 

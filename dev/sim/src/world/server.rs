@@ -82,7 +82,9 @@ impl environment::World for ServerWorld {
     }
 
     fn bind(&self, address: &str) -> io::Result<Box<dyn environment::VirtualListener>> {
-        Ok(Box::new(self.host.bind(address)?))
+        let mut listener = self.host.bind(address)?;
+        listener.disk = Some(self.disk.clone());
+        Ok(Box::new(listener))
     }
 
     fn wall_ms(&self) -> i64 {

@@ -168,6 +168,8 @@ impl client::Socket for Socket {
 pub(crate) struct Listener {
     pub(super) network: Network,
     pub(super) at: (HostId, u16),
+    /// The [`Socket::disk`] of the accepted sockets.
+    pub(crate) disk: Option<SimDisk>,
 }
 
 impl server::VirtualListener for Listener {
@@ -177,7 +179,8 @@ impl server::VirtualListener for Listener {
             let Some(waiting) = inner.listeners.get_mut(&self.at) else { return Poll::Pending };
             match waiting.queue.pop_front() {
                 Some((id, from)) => {
-                    let socket = Socket { network: self.network.clone(), id, side: 1, disk: None };
+                    let disk = self.disk.clone();
+                    let socket = Socket { network: self.network.clone(), id, side: 1, disk };
                     let stream: Box<dyn server::Stream> = Box::new(socket);
                     let [high, low] = from.to_be_bytes();
                     let address = IpAddr::V4(Ipv4Addr::new(10, 0, high, low));
