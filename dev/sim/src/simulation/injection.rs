@@ -30,7 +30,11 @@ pub(super) enum FollowUp {
         is_cut: bool,
     },
     FullDisk(u64),
-    SlowDisk(u64),
+    /// Sets the time that each sync of `server` takes. 0 ends a fault.
+    SyncTime {
+        server: u64,
+        sync_ms: u64,
+    },
     SlowDisks(SlowDisks),
     Incident(Incident),
     /// Crashes the successor of this deposed leader, and wipes the disk of the third server.
@@ -171,7 +175,7 @@ impl Simulation {
             }
             Fault::SlowDisk { server, sync_ms, duration_ms } => {
                 self.server(server).disk.set_sync_ms(sync_ms);
-                self.schedule_after(duration_ms, FollowUp::SlowDisk(server));
+                self.schedule_after(duration_ms, FollowUp::SyncTime { server, sync_ms: 0 });
             }
             Fault::Pause { server, duration_ms } => self.pause(server, duration_ms),
             Fault::ClockJump { server, by_ms } => self.server(server).clock_skew_ms += by_ms,
@@ -364,7 +368,7 @@ impl Simulation {
                 }
             }
             FollowUp::FullDisk(id) => self.server(id).disk.set_full(false),
-            FollowUp::SlowDisk(id) => self.server(id).disk.set_sync_ms(0),
+            FollowUp::SyncTime { server, sync_ms } => self.server(server).disk.set_sync_ms(sync_ms),
             FollowUp::SlowDisks(disks) => self.slow_disks(disks),
             FollowUp::Incident(incident) => self.inject_incident(incident),
             FollowUp::WipeBeside(deposed) => self.wipe_beside(deposed),

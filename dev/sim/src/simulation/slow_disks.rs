@@ -22,6 +22,8 @@ const HUNG_SYNC_MS: u64 = 12_000;
 const NEXT_SYNC_MS: u64 = 500;
 /// The number of syncs for which the start of a log segment blocks a server.
 const MAX_BLOCKING_SYNCS: u64 = 4;
+/// The number of slow syncs after which a server extends its election timeout.
+const NOTICE_SYNCS: u64 = 2;
 /// The longest sync with which sessions of 10 s survive the loss of the leader.
 const MAX_FAILOVER_SYNC_MS: u64 = 400;
 
@@ -53,13 +55,18 @@ impl Simulation {
         let has_fast_follower = incident == Some(Incident::KillLeader { has_fast_follower: true });
         let leader = self.resolve(Target::Leader);
         let fast = has_fast_follower.then(|| self.resolve(Target::Follower(0)));
-        for id in (1..=self.config.initial_servers()).filter(|id| Some(*id) != fast) {
-            self.server(id).disk.set_sync_ms(sync_ms);
-            // A blocking step keeps the speed at which it began. If the followers recovered during
-            // it, the leader's disk alone would be slow, which justifies an election.
-            let is_first = id == leader && incident.is_none() && sync_ms <= MAX_FAILOVER_SYNC_MS;
-            let lead_ms = if is_first { MAX_BLOCKING_SYNCS * sync_ms } else { 0 };
-            self.schedule_after(SLOW_MS - lead_ms, FollowUp::SlowDisk(id));
+        for server in (1..=self.config.initial_servers()).filter(|id| Some(*id) != fast) {
+            // Followers rightly replace a leader that blocks while their own disks seem fast. Its
+            // slow period therefore begins after they have noticed theirs. It also ends first,
+            // because a blocking step keeps the speed at which it began.
+            let is_kept = server == leader && incident.is_none() && sync_ms <= MAX_FAILOVER_SYNC_MS;
+            if is_kept {
+                self.schedule_after(NOTICE_SYNCS * sync_ms, FollowUp::SyncTime { server, sync_ms });
+            } else {
+                self.server(server).disk.set_sync_ms(sync_ms);
+            }
+            let lead_ms = if is_kept { MAX_BLOCKING_SYNCS * sync_ms } else { 0 };
+            self.schedule_after(SLOW_MS - lead_ms, FollowUp::SyncTime { server, sync_ms: 0 });
         }
         if let Some(incident) = incident {
             // The sessions of these clients must still expire in time.
@@ -93,6 +100,6 @@ impl Simulation {
     /// Makes the next sync of a busy server take `sync_ms`. Afterwards its disk is fast.
     fn delay_next_sync(&mut self, server: u64, sync_ms: u64) {
         self.server(server).disk.set_sync_ms(sync_ms);
-        self.schedule_after(NEXT_SYNC_MS, FollowUp::SlowDisk(server));
+        self.schedule_after(NEXT_SYNC_MS, FollowUp::SyncTime { server, sync_ms: 0 });
     }
 }
