@@ -55,7 +55,8 @@ const LICENCES: [&str; 2] = ["LICENSE", "server/packaging/THIRD-PARTY-NOTICES"];
 const REQUIREMENTS: &str = "\
 Building needs rustup, a C compiler, Python with venv, and Node with npm. The first run downloads \
 zig and maturin, and compiles cargo-sbom. If a target's standard library is not installed, \
-micromamba fetches it from conda-forge. With CI=true, `rustup target add` is tried first.
+micromamba fetches it or its sources from conda-forge. With CI=true, `rustup target add` is tried \
+first.
 
 The tests need pkg-config, and also:
   for another Linux target    Debian, whose packages provide the C library and Python for glibc

@@ -7,10 +7,10 @@ use anyhow::{Context, Result};
 
 use crate::build::target::Target;
 use crate::build::{cache, workspace};
-use crate::step;
+use crate::{files, step};
 
 /// Makes the standard library for `target` available, and returns the flags that rustc needs to
-/// find it. A missing library is downloaded from conda-forge into the cache. With `CI=true`, rustup
+/// find it. A missing library is installed from conda-forge into the cache. With `CI=true`, rustup
 /// is tried first; it changes the installed toolchain, so elsewhere that is left to the user.
 pub(super) fn provide(target: Target) -> Result<Vec<String>> {
     let triple = target.triple();
@@ -38,9 +38,30 @@ fn from_conda_forge(target: Target) -> Result<PathBuf> {
     let version = version.split(' ').nth(1).context("rustc --version printed no version")?;
     let name = format!("rust-std-{target}");
     let entry = cache::get_or_create(&name, version, |dir| {
-        cache::conda_forge(dir, &["--no-deps", &format!("{name}=={version}")]).map(drop)
+        let install = |name| cache::conda_forge(dir, &["--no-deps", &format!("{name}=={version}")]);
+        // conda-forge has no library for musl, and lacks some versions for other targets.
+        install(&*name).map(drop).or_else(|_| compile(&install("rust-src")?, target))
     })?;
     Ok(entry.join("root"))
+}
+
+/// Compiles the standard library from the sources in the system root `root`, and installs it there.
+fn compile(root: &Path, target: Target) -> Result<()> {
+    eprintln!("compiling the standard library for {target}");
+    let (triple, build) = (target.triple(), tempfile::tempdir()?);
+
+    // Rust's own releases use the profile `dist`. A shared library would need a linker.
+    let mut cargo = workspace::cargo(&["rustc", "--quiet", "--locked", "--profile=dist"]);
+    cargo.arg("--manifest-path").arg(root.join("lib/rustlib/src/rust/library/std/Cargo.toml"));
+    cargo.args(["--crate-type=rlib", "--features=backtrace,panic-unwind", "--target", &triple]);
+    cargo.env("RUSTC_BOOTSTRAP", "1").env("RUSTFLAGS", "-Zforce-unstable-if-unmarked");
+    step::run(cargo.arg("--target-dir").arg(build.path()))?;
+
+    let libraries = root.join("lib/rustlib").join(&triple).join("lib");
+    for file in files::list(&build.path().join(&triple).join("dist/deps"), ".rlib")? {
+        files::copy(&file, &libraries.join(file.file_name().unwrap_or_default()))?;
+    }
+    Ok(())
 }
 
 /// Returns the path of one of the LLVM programs that come with rustc.
