@@ -56,31 +56,48 @@ pub(super) fn test_data_directory(job: &Job) -> Result<()> {
     Ok(())
 }
 
-/// Runs an ensemble with one server of each program, so that every write needs both. Each server
-/// takes a turn as the leader.
+/// Runs an ensemble of one server for the target and two for this machine, and writes through each.
+/// It then kills one of the two, so that every write needs both programs, and lets each lead.
 pub(super) fn test_ensemble(job: &Job) -> Result<()> {
-    let programs = programs(job)?;
+    let [local, foreign] = programs(job)?;
     let member = |id| format!("server.{id}=127.0.0.1:{}:{}\n", free_port(), free_port());
-    let members = member(1) + &member(2);
+    let members: String = (1..=3).map(member).collect();
     let mut servers = Vec::new();
-    for (program, id) in programs.iter().zip(1..) {
+    for (program, id) in [&foreign, &local, &local].into_iter().zip(1..) {
         fs::write(job.dir(&format!("member-{id}/data"))?.join("myid"), format!("{id}\n"))?;
         servers.push(spawn(program, &job.dir(&format!("member-{id}"))?, &members)?);
     }
+
+    servers.iter_mut().try_for_each(|server| server.wait_until(is_serving))?;
+    for index in 0..servers.len() {
+        replicate(&local, &mut servers, index, &format!("/member-{index}"))?;
+    }
+
+    servers.truncate(2);
     for (leader, follower) in [(0, 1), (1, 0)] {
-        servers.iter_mut().try_for_each(|server| server.wait_until(is_serving))?;
-        if is_leader(&servers[follower]) {
-            step::output(
-                Command::new(&programs[0]).args(["hand-over", servers[follower].address()]),
-            )?;
+        let [next, other] = servers.get_disjoint_mut([leader, follower])?;
+        next.wait_until(|next| is_leader(next) || is_leader(other))?;
+        if is_leader(other) {
+            step::output(Command::new(&local).args(["hand-over", other.address()]))?;
         }
-        servers[leader].wait_until(is_leader)?;
-        write(&programs[0], &servers[follower], &format!("/leader-{leader}"))?;
-        let expected = digest(&servers[follower])?;
-        servers[leader]
-            .wait_until(|server| digest(server).is_ok_and(|actual| actual == expected))?;
+        next.wait_until(is_leader)?;
+        other.wait_until(is_serving)?;
+        replicate(&local, &mut servers, follower, &format!("/leader-{leader}"))?;
     }
     Ok(())
+}
+
+/// Writes through the server at `index`, and waits until all `servers` have its digest.
+fn replicate(
+    program: &Path,
+    servers: &mut [ServerProcess],
+    index: usize,
+    prefix: &str,
+) -> Result<()> {
+    write(program, &servers[index], prefix)?;
+    let expected = digest(&servers[index])?;
+    let agrees = |server: &ServerProcess| digest(server).is_ok_and(|actual| actual == expected);
+    servers.iter_mut().try_for_each(|server| server.wait_until(agrees))
 }
 
 /// Starts a server whose configuration, data and log are in `dir`.
