@@ -10,4 +10,10 @@ fn main() {
         _ => "-soname,libpinfold.so.0,-z,nodelete",
     };
     println!("cargo::rustc-cdylib-link-arg=-Wl,{argument}");
+
+    // `cargo x packages` names the system's unwinder, because zig would link another one.
+    println!("cargo::rerun-if-env-changed=PINFOLD_UNWINDER");
+    if let Ok(library) = std::env::var("PINFOLD_UNWINDER") {
+        println!("cargo::rustc-cdylib-link-arg={library}");
+    }
 }

@@ -5,12 +5,12 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use object::{Architecture, BinaryFormat};
 
-use super::toolchain::{Artifact, GLIBC, MACOS};
+use super::toolchain::{Artifact, GLIBC, MACOS, unwinder};
 use crate::build::binary::Binary;
 use crate::build::capi;
 use crate::build::target::{Cpu, OperatingSystem, Target};
 
-/// The libraries that are part of glibc.
+/// The libraries that are part of glibc, and the unwinder that it loads.
 const GLIBC_LIBRARIES: &[&str] = &[
     "ld-linux-aarch64.so.1",
     "ld-linux-x86-64.so.2",
@@ -20,6 +20,7 @@ const GLIBC_LIBRARIES: &[&str] = &[
     "libpthread.so.0",
     "librt.so.1",
     "libutil.so.1",
+    unwinder::LIBRARY,
 ];
 
 /// The libraries that are part of macOS and that Rust's standard library links to.
@@ -57,6 +58,12 @@ fn check_platform(binary: &Binary, artifact: Artifact, target: Target) -> Result
     };
     for library in &binary.libraries {
         ensure!(allowed.contains(&library.as_str()), "it loads {library}; allowed: {allowed:?}");
+    }
+    // C++ exceptions unwind through the C library, and exiting threads through the Python module.
+    let is_unwound = matches!(artifact, Artifact::SharedLibrary | Artifact::PythonModule(_));
+    if is_unwound && target.os == OperatingSystem::LinuxGnu {
+        let is_shared = binary.libraries.iter().any(|library| library == unwinder::LIBRARY);
+        ensure!(is_shared, "it has its own unwinder; link it to {}", unwinder::LIBRARY);
     }
     let needed = binary.minimum_version;
     ensure!(
@@ -136,6 +143,22 @@ mod tests {
         assert!(verdict(|binary| binary.is_signed = false).contains("signature"));
         assert!(verdict(|binary| binary.name = Some("/tmp/lib.dylib".into())).contains("/tmp/lib"));
         assert!(verdict(|binary| binary.exports.extend(["mi_free".into()])).contains("mi_free"));
+    }
+
+    #[test]
+    fn c_library_for_glibc_must_load_the_system_unwinder() {
+        let target = Target { os: OperatingSystem::LinuxGnu, ..MAC };
+        let audit = |libraries: &[&str]| {
+            let binary = Binary {
+                format: BinaryFormat::Elf,
+                libraries: libraries.iter().map(ToString::to_string).collect(),
+                minimum_version: Some(GLIBC),
+                ..mac_library()
+            };
+            check_platform(&binary, Artifact::SharedLibrary, target)
+        };
+        audit(&["libc.so.6", "libgcc_s.so.1"]).unwrap();
+        assert!(audit(&["libc.so.6"]).unwrap_err().to_string().contains("its own unwinder"));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 mod apple;
 mod standard_library;
+pub(super) mod unwinder;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -155,6 +156,9 @@ impl Job {
         if target.os == OperatingSystem::MacOs && !is_apple {
             let name = target.triple().to_uppercase().replace('-', "_");
             cargo.env(format!("CARGO_TARGET_{name}_LINKER"), apple::linker(target)?);
+        }
+        if target.os == OperatingSystem::LinuxGnu {
+            cargo.env(unwinder::VARIABLE, unwinder::stub(target)?);
         }
         let mut flags = standard_library::provide(target)?;
         if target.os == OperatingSystem::LinuxMusl {
