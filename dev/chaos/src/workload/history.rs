@@ -108,7 +108,8 @@ pub(crate) struct History {
     /// The longest time that one client waited for an acknowledged write, including retries.
     pub(crate) longest_wait: LongestStall,
     /// The name of the most recent fault. Stalls are attributed to this fault.
-    pub(crate) last_fault: String,
+    last_fault: String,
+    pub(super) last_fault_at: Option<Instant>,
     pub(crate) counts: Counts,
     pub(crate) violations: Vec<String>,
 }
@@ -117,6 +118,12 @@ impl History {
     pub(super) fn new() -> History {
         let last_fault = "no fault".to_owned();
         History { last_write: Some(Instant::now()), last_fault, ..History::default() }
+    }
+
+    /// Records that the fault `name` is about to be injected.
+    pub(crate) fn record_fault(&mut self, name: &str) {
+        self.last_fault = name.to_owned();
+        self.last_fault_at = Some(Instant::now());
     }
 
     /// Prints and records a violation, unless [`MAX_VIOLATIONS`] have been recorded already.
