@@ -39,8 +39,14 @@ fn from_conda_forge(target: Target) -> Result<PathBuf> {
     let name = format!("rust-std-{target}");
     let entry = cache::get_or_create(&name, version, |dir| {
         let install = |name| cache::conda_forge(dir, &["--no-deps", &format!("{name}=={version}")]);
-        // conda-forge has no library for musl, and lacks some versions for other targets.
-        install(&*name).map(drop).or_else(|_| compile(&install("rust-src")?, target))
+        match install(&*name) {
+            Ok(_) => Ok(()),
+            // conda-forge has no library for musl, and lacks some versions for other targets.
+            Err(error) if format!("{error:#}").contains("does not exist") => {
+                compile(&install("rust-src")?, target)
+            }
+            Err(error) => Err(error),
+        }
     })?;
     Ok(entry.join("root"))
 }
@@ -54,7 +60,8 @@ fn compile(root: &Path, target: Target) -> Result<()> {
     let mut cargo = workspace::cargo(&["rustc", "--quiet", "--locked", "--profile=dist"]);
     cargo.arg("--manifest-path").arg(root.join("lib/rustlib/src/rust/library/std/Cargo.toml"));
     cargo.args(["--crate-type=rlib", "--features=backtrace,panic-unwind", "--target", &triple]);
-    cargo.env("RUSTC_BOOTSTRAP", "1").env("RUSTFLAGS", "-Zforce-unstable-if-unmarked");
+    cargo.env("RUSTC_BOOTSTRAP", "1");
+    cargo.env("CARGO_ENCODED_RUSTFLAGS", "-Zforce-unstable-if-unmarked");
     step::run(cargo.arg("--target-dir").arg(build.path()))?;
 
     let libraries = root.join("lib/rustlib").join(&triple).join("lib");
