@@ -2,10 +2,12 @@
 
 import asyncio
 import logging
+import sys
 import threading
 import traceback
 from collections.abc import Iterator
 from contextvars import ContextVar
+from types import FrameType
 from typing import Any
 
 import pytest
@@ -76,6 +78,33 @@ def test_time_limit_is_logged_with_the_handlers_stack_and_context(
         released.set()
     assert (type(error), context) == (TimeoutError, "r-17")
     assert [it.name for it in traceback.extract_tb(error.__traceback__)][:2] == [name, "wait"]
+
+
+@pytest.mark.parametrize("callee", ["current_task", "wait_cancelled", "new_waiter"])
+def test_time_limit_inside_a_call_to_pinfold_keeps_the_handlers_stack(
+    app: pinfold.App, errors: list[Any], callee: str
+) -> None:
+    released = threading.Event()
+
+    def block_in_callee(frame: FrameType, event: str, _argument: object) -> None:
+        if (event, frame.f_code.co_name) == ("call", callee):
+            released.wait()
+
+    @app.task(time_limit=0.5, max_attempts=1)
+    def polls() -> None:
+        sys.setprofile(block_in_callee)
+        try:
+            pinfold.current_task().wait_cancelled(0)
+        finally:
+            sys.setprofile(None)
+
+    with app.worker():
+        polls.submit()
+        [(error, _)] = eventually(lambda: errors)
+        released.set()
+    stack = [it.name for it in traceback.extract_tb(error.__traceback__)]
+    assert stack[0] == "polls"
+    assert callee in stack
 
 
 def test_cancellation_is_no_error(app: pinfold.App, errors: list[Any]) -> None:

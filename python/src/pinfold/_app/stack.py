@@ -8,8 +8,9 @@ from collections.abc import Iterator
 from types import FrameType, TracebackType
 from typing import Any
 
-_CALLER = f"{__package__}.attempt"
-"""The module that calls the handlers and their middleware."""
+_ATTEMPT = f"{__package__}.attempt"
+_CALLERS = ("run", "run_async", "call", "cancellable", "<lambda>")
+"""The functions of that module that call a handler or middleware. A handler can call the others."""
 
 
 def current_traceback(thread: int, task: asyncio.Task[Any] | None) -> TracebackType | None:
@@ -21,9 +22,7 @@ def current_traceback(thread: int, task: asyncio.Task[Any] | None) -> TracebackT
         frames = list(_awaited(coroutine))[::-1]
     traceback = None
     for frame in frames:
-        # A method of `RunningTask` is called by the handler, not the other way round.
-        is_method = frame.f_code.co_varnames[:1] == ("self",)
-        if frame.f_globals.get("__name__") == _CALLER and not is_method:
+        if frame.f_globals.get("__name__") == _ATTEMPT and frame.f_code.co_name in _CALLERS:
             return traceback
         traceback = TracebackType(traceback, frame, frame.f_lasti, frame.f_lineno or 0)
     # The thread has left the handler.
