@@ -97,7 +97,7 @@ async fn run_faults(cluster: &mut Cluster, args: &Args) -> Result<Report> {
         let fault = Fault::choose(&args.faults, &mut random);
         let (name, writes) = (fault.name_and_weight().0, load.history().counts.writes);
         eprintln!("[{}s] {name}; {writes} writes so far", started.elapsed().as_secs());
-        load.history().record_fault(name);
+        load.history().last_fault = name.to_owned();
         fault.inject(cluster, &mut random).await?;
         cluster.wait_serving(cluster.ids()).await?;
         *faults.entry(name).or_default() += 1;

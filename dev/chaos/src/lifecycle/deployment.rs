@@ -110,7 +110,7 @@ impl Deployment {
     pub(super) fn step(&self, description: &str) {
         eprintln!("[{}s] {}: {description}", self.started.elapsed().as_secs(), self.report.name);
         if let Some(workload) = &self.workload {
-            workload.history().record_fault(description);
+            workload.history().last_fault = description.to_owned();
         }
     }
 

@@ -18,7 +18,7 @@ const BATCH: usize = 3;
 /// A watch event that does not arrive within this time counts as lost.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum time for the server to delete an ephemeral znode after the client has abandoned the
-/// owning session. It restarts with each fault, because a new leader restarts the timeout of a
+/// owning session. It restarts with each election, because a new leader restarts the timeout of a
 /// session whose server has failed.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -226,7 +226,7 @@ impl RandomClient {
         let Some(path) = self.ephemeral.take() else { return Ok(()) };
         let started = Instant::now();
         loop {
-            let since = self.shared.history().last_fault_at.map_or(started, |at| at.max(started));
+            let since = self.shared.history().last_election.map_or(started, |at| at.max(started));
             let (sync, exists) = (self.client.sync(&path), self.client.exists(&path));
             match (sync.await, exists.await) {
                 (Ok(()), Ok(None)) => return Ok(()),

@@ -99,6 +99,8 @@ pub(crate) struct History {
     sequential: HashSet<String>,
     /// The highest zxid of any acknowledged write to a register.
     acknowledged: i64,
+    /// The time of the first acknowledged write under the current leader.
+    pub(super) last_election: Option<Instant>,
     last_write: Option<Instant>,
     /// The time at which each client started waiting for an acknowledged write. Retries do not
     /// reset this time.
@@ -108,8 +110,7 @@ pub(crate) struct History {
     /// The longest time that one client waited for an acknowledged write, including retries.
     pub(crate) longest_wait: LongestStall,
     /// The name of the most recent fault. Stalls are attributed to this fault.
-    last_fault: String,
-    pub(super) last_fault_at: Option<Instant>,
+    pub(crate) last_fault: String,
     pub(crate) counts: Counts,
     pub(crate) violations: Vec<String>,
 }
@@ -118,12 +119,6 @@ impl History {
     pub(super) fn new() -> History {
         let last_fault = "no fault".to_owned();
         History { last_write: Some(Instant::now()), last_fault, ..History::default() }
-    }
-
-    /// Records that the fault `name` is about to be injected.
-    pub(crate) fn record_fault(&mut self, name: &str) {
-        self.last_fault = name.to_owned();
-        self.last_fault_at = Some(Instant::now());
     }
 
     /// Prints and records a violation, unless [`MAX_VIOLATIONS`] have been recorded already.
@@ -163,6 +158,10 @@ impl History {
                 "register {key}: {value:?} has zxid {zxid:#x}, but {floor:#x} was acknowledged \
                  before the write was issued"
             ));
+        }
+        // An election increments the epoch, which is the upper half of a zxid.
+        if zxid >> 32 > self.acknowledged >> 32 {
+            self.last_election = Some(Instant::now());
         }
         self.acknowledged = self.acknowledged.max(zxid);
         let register = self.registers.entry(key).or_default();
