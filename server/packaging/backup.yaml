@@ -42,7 +42,7 @@ spec:
                     matchLabels: { statefulset.kubernetes.io/pod-name: pinfold-0 }
           containers:
             - name: backup
-              image: pinfold:0.1.10
+              image: pinfold:0.2.0
               imagePullPolicy: IfNotPresent
               command: [pinfold, backup, /data, /backups/zoo]
               resources:

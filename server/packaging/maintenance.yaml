@@ -26,7 +26,7 @@ spec:
         - { name: tools, mountPath: /tools }
   containers:
     - name: pinfold
-      image: pinfold:0.1.10
+      image: pinfold:0.2.0
       imagePullPolicy: IfNotPresent
       command: [sleep, infinity]
       env:

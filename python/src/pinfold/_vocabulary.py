@@ -102,7 +102,7 @@ __all__ = [
     "WouldDeadlockError",
 ]
 
-API_VERSION = "0.1.10"
+API_VERSION = "0.2.0"
 
 SESSION_TIMEOUT_MS: int = 10000
 CONNECT_TIMEOUT_MS: int = 10000
