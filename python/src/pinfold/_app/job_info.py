@@ -24,7 +24,7 @@ class _Unset(str):
 
 class _ErrorType:
     """An attribute for the type of an exception. Until it is set, the core derives the type from
-    ``cause`` and ``reason``, as it does for the records of earlier releases."""
+    ``cause`` and ``reason``, as it does for a stored record that has no type."""
 
     def __get__(self, failure: Any, owner: type | None = None) -> str:
         # A dataclass reads its default from the class.
