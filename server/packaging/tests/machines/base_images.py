@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 from pathlib import Path
+from zipfile import ZipFile
 
 from containers import PACKAGING, run
 from packages import Packages
@@ -18,6 +19,9 @@ CERTIFICATES = "etc/ssl/certs/ca-certificates.crt"
 PYTHON = "python3.13"
 UNPACKED = "root/unpacked"
 PROGRAM = f"{UNPACKED}/usr/bin/pinfold"
+UNPACKED_WHEEL = "root/unpacked-wheel"
+BASE_PACKAGES = ["libc6", "libgcc-s1"]
+"""The packages whose libraries the wheel may load. The real image has them, as apt needs them."""
 
 
 def names() -> dict[str, str]:
@@ -29,6 +33,9 @@ def names() -> dict[str, str]:
 def build(system: Path, packages: Packages, scratch: Path) -> None:
     """Writes rust.tar and python.tar to /root of the guests' `system`, from that system's files."""
     run("dpkg-deb", "--extract", packages.debian, system / UNPACKED)
+    with ZipFile(packages.wheel) as wheel:
+        wheel.extractall(system / UNPACKED_WHEEL)
+
     rust, python = scratch / "rust", scratch / "python"
     fill_rust(rust, system, packages.wheel)
     fill_python(python, system)
@@ -39,7 +46,7 @@ def build(system: Path, packages: Packages, scratch: Path) -> None:
 
 
 def add_basics(image: Path, system: Path) -> None:
-    """Adds a shell, the standard accounts, and the libraries that Pinfold needs."""
+    """Adds a shell, the standard accounts, and the libraries that the package's program loads."""
     copy_files(image, system, ["bin/sh", CERTIFICATES])
     copy_files(image, system, libraries(system, ["bin/sh", PROGRAM]))
     shutil.copy(system / "usr/share/base-passwd/passwd.master", image / "etc/passwd")
@@ -60,8 +67,9 @@ def fill_rust(image: Path, system: Path, wheel: Path) -> None:
 
 
 def fill_python(image: Path, system: Path) -> None:
-    """Adds Debian's Python, with pip in /usr/local."""
+    """Adds Debian's Python, with pip in /usr/local, and the libraries that the wheel loads."""
     add_basics(image, system)
+    copy_files(image, system, wheel_libraries(system))
     for directory in (f"usr/lib/{PYTHON}", "usr/share/python-wheels"):
         shutil.copytree(system / directory, image / directory, symlinks=True)
 
@@ -72,9 +80,25 @@ def fill_python(image: Path, system: Path) -> None:
     run("chroot", image, f"/{interpreter}", "-m", "venv", "/usr/local")
 
 
+def wheel_libraries(system: Path) -> list[str]:
+    """Returns the libraries that the wheel's native files load. The real image must have them."""
+    files = filter(Path.is_file, (system / UNPACKED_WHEEL).rglob("*"))
+    native = [file for file in files if file.read_bytes().startswith(b"\x7fELF")]
+    assert native, "the wheel has no native file"
+    loaded = libraries(system, [str(file.relative_to(system)) for file in native])
+    needed = [library for library in loaded if not library.startswith(UNPACKED_WHEEL)]
+
+    listing = run("chroot", system, "dpkg-query", "--listfiles", *BASE_PACKAGES)
+    available = {Path(line).name for line in listing.splitlines()}
+    missing = [library for library in needed if Path(library).name not in available]
+    assert not missing, f"the wheel loads {missing}, which the image `python` may lack"
+    return needed
+
+
 def libraries(system: Path, programs: list[str]) -> list[str]:
     """Returns the shared libraries that `programs` load. All paths are relative to `system`."""
     listing = run("chroot", system, "ldd", *(f"/{program}" for program in programs))
+    assert "=> not found" not in listing, f"the system lacks a library:\n{listing}"
     return sorted(set(re.findall(r"\s/(\S+) \(0x", listing)))
 
 

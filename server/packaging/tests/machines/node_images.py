@@ -57,6 +57,8 @@ def fill_worker(root: Path, system: Path) -> dict[str, Any]:
     run("chroot", root, "/usr/local/bin/pip", "install", "--no-index", f"/tmp/{wheel.name}")
     run("chroot", root, "/usr/local/bin/pip", "uninstall", "--yes", "pip")
     (root / "tmp" / wheel.name).unlink()
+    # In a pod, a missing library would only show as a worker that never becomes ready.
+    run("chroot", root, "/usr/local/bin/python", "-c", "import pinfold")
 
     with (root / "etc/passwd").open("a") as accounts:
         accounts.write("pinfold:x:10001:10001::/:/usr/sbin/nologin\n")
