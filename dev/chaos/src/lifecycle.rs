@@ -7,18 +7,16 @@
 mod cases;
 mod damage;
 mod deployment;
+mod upgrade;
 
-use std::path::PathBuf;
+use std::fmt;
 use std::sync::Arc;
-use std::{fmt, fs};
 
 use anyhow::{Result, ensure};
 use cases::Case;
 use clap::ValueEnum;
-use clap::builder::PossibleValuesParser;
 use deployment::{CaseReport, Deployment};
-use xtask::build::release::{RELEASES, Release, run_cargo};
-use xtask::build::{cache, workspace};
+use xtask::build::release::Programs;
 
 use crate::cluster::Cluster;
 use crate::cluster::network::Network;
@@ -40,17 +38,15 @@ pub struct Args {
     /// Run only the most important cases, which take less than a minute
     #[arg(long, conflicts_with = "only")]
     quick: bool,
-    /// Run only a rolling upgrade of three servers from this release [default: the oldest]
-    #[arg(long, value_name = "RELEASE", value_parser = PossibleValuesParser::new(RELEASES))]
-    #[arg(conflicts_with_all = ["only", "quick"])]
-    upgrade: Option<Option<String>>,
+    /// Run only a rolling upgrade of three servers from the last release
+    #[arg(long, conflicts_with_all = ["only", "quick"])]
+    upgrade: bool,
     #[command(flatten)]
     scenario: ScenarioArgs,
 }
 
 #[derive(Debug, serde::Serialize)]
 struct Report {
-    #[serde(rename = "stories")]
     cases: Vec<CaseReport>,
 }
 
@@ -66,13 +62,14 @@ pub fn run(args: &Args) -> Result<()> {
     if !Network::is_available("the lifecycle scenario") {
         return Ok(());
     }
-    let cases = match &args.upgrade {
-        Some(release) => {
-            vec![Case::Upgrade(build_release(release.as_deref().unwrap_or(RELEASES[0]))?)]
-        }
-        None if args.quick => Case::QUICK.to_vec(),
-        None if args.only.is_empty() => Case::value_variants().to_vec(),
-        None => args.only.clone(),
+    let cases = if args.upgrade {
+        vec![Case::Upgrade(Programs::released()?.pinfold)]
+    } else if args.quick {
+        Case::QUICK.to_vec()
+    } else if args.only.is_empty() {
+        Case::value_variants().to_vec()
+    } else {
+        args.only.clone()
     };
     let program = args.scenario.server.program()?;
     // Create the network before the runtime, so that the runtime's threads inherit the namespace.
@@ -92,18 +89,4 @@ pub fn run(args: &Args) -> Result<()> {
         ensure!(failed == 0, "{failed} of {} cases failed", cases.len());
         Ok(())
     })
-}
-
-/// Returns the path of the server binary of a released commit, which is built once and cached.
-fn build_release(commit: &str) -> Result<PathBuf> {
-    let dir = cache::get_or_create(&format!("server-{commit}"), commit, |dir| {
-        eprintln!("building the server of {commit} for the first time; this takes a few minutes");
-        let release = Release::extract(commit)?;
-        // The package that contains the binary differs between releases.
-        let mut build = workspace::cargo(&["build", "--workspace", "--bin", "pinfold"]);
-        let target = run_cargo(&release.path(""), &mut build)?;
-        fs::copy(target.join("release/pinfold"), dir.join("pinfold"))?;
-        Ok(())
-    })?;
-    Ok(dir.join("pinfold"))
 }

@@ -1,31 +1,46 @@
-//! A master, a worker, a claiming worker or an operator for
+//! A master, a worker, a claiming worker, an App or an operator for
 //! `cargo x conformance released shared-queue`.
 //!
-//! That check also compiles this file against the crates of a release, so the file may use only
-//! their API and their dependencies. The process runs until its standard input is closed.
+//! That check also compiles this file against the crates of the last release, so the file may use
+//! only names that both versions have. An App is a child of `pinfold work --exec`, and ends with
+//! it. Any other process runs until its standard input is closed.
 
 use std::error::Error;
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
+use pinfold_recipes::app::{App, Attempt, AttemptError, Handlers, Task};
 use pinfold_recipes::{
-    Assignment, Failure, Master, MasterOptions, Schedule, Schedules, TaskId, TaskQueue, Worker,
-    WorkerOptions,
+    Assignment, Failure, Master, MasterOptions, TaskId, TaskQueue, Worker, WorkerOptions,
 };
 
 const USAGE: &str =
-    "usage: pinfold-queue-process HOSTS ROOT master|worker|claimer|cancel|replay ID";
+    "usage: pinfold-queue-process HOSTS ROOT master|worker|claimer|app|cancel|replay ID";
+
+const DOUBLE: Task<(u32,), u32> = Task::new("double");
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [hosts, root, role, id] = &arguments[..] else { return Err(USAGE.into()) };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    if role == "app" {
+        return runtime.block_on(run_app(root));
+    }
+
     std::thread::spawn(|| {
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         std::process::exit(0);
     });
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(run(hosts, root, role, id))
+}
+
+async fn run_app(root: &str) -> Result<(), Box<dyn Error>> {
+    Ok(App::new(root)?.work(Handlers::new().task(DOUBLE, double), 2).await?)
+}
+
+async fn double(_attempt: Attempt, (number,): (u32,)) -> Result<u32, AttemptError> {
+    Ok(2 * number)
 }
 
 async fn run(hosts: &str, root: &str, role: &str, id: &str) -> Result<(), Box<dyn Error>> {
@@ -34,10 +49,6 @@ async fn run(hosts: &str, root: &str, role: &str, id: &str) -> Result<(), Box<dy
     let client = Client::connect(options).await?;
     match role {
         "master" => {
-            // No worker runs the tasks of this schedule.
-            let mut schedule = Schedule::every(200, "");
-            schedule.options.needs = vec!["absent".to_owned()];
-            Schedules::new(client.clone(), root).add(id, &schedule).await?;
             let master = Master::start(&client, root, MasterOptions::new(id)).await?;
             while master.next().await.is_some() {}
         }

@@ -19,6 +19,7 @@ pub mod node;
 pub mod postgres;
 pub mod python;
 pub mod release;
+pub(crate) mod rust;
 pub mod server;
 pub mod target;
 pub mod third_party;

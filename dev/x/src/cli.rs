@@ -32,7 +32,7 @@ enum Command {
     Sim(tools::Args),
     /// Run real server processes under kills, pauses, partitions and operator mistakes
     Chaos(tools::Args),
-    /// Compare Pinfold with Apache ZooKeeper and with its own earlier releases
+    /// Compare Pinfold with Apache ZooKeeper and with its own releases
     Conformance(tools::Args),
     /// Benchmark Pinfold against other task queues, Apache ZooKeeper and etcd
     Bench(tools::Args),

@@ -15,7 +15,8 @@ use anyhow::{Result, bail};
 use pinfold_process::ServerProcess;
 use tempfile::TempDir;
 
-use crate::build::{capi, kotlin, languages, node, python, workspace};
+use crate::build::{capi, kotlin, node, python, rust, workspace};
+use crate::examples::Origin;
 use crate::step;
 
 /// Run the programs from the guides, and compare calls of other clients with their Pinfold versions
@@ -26,16 +27,19 @@ pub(crate) struct Args {
     /// Skip the third-party clients that are not in the cache
     #[arg(long)]
     quick: bool,
+    #[command(flatten)]
+    origin: Origin,
 }
 
 pub(crate) fn run(args: Args) -> Result<()> {
     let mut failures = Vec::new();
-    programs::run(&args, &mut failures);
-    applications::run(&args, &mut failures);
-    nestjs::run(&args, &mut failures);
-    observability::run(&args, &mut failures);
+    let examples = args.origin.dir()?;
+    programs::run(&args, &examples.join("guides"), &mut failures);
+    applications::run(&args, &examples.join("app"), &mut failures);
+    nestjs::run(&args, &examples.join("frameworks/nestjs"), &mut failures);
+    observability::run(&args, &examples.join("observability"), &mut failures);
     operations::run(&args, &mut failures);
-    moving::run(&args, &mut failures)?;
+    moving::run(&args, &examples.join("moving"), &mut failures)?;
     step::fail_if_any(&failures)
 }
 
@@ -51,9 +55,7 @@ fn command(source: &Path) -> Result<Command> {
         Some("py") => python::interpreter()?,
         Some("mjs") => node::prepare().map(|()| PathBuf::from("node"))?,
         Some("kt") => return Ok(kotlin::program(source)?.to_command()),
-        Some("rs") => {
-            return Ok(Command::new(workspace::binary(&languages::binary_name(source)?)?));
-        }
+        Some("rs") => return Ok(Command::new(rust::program(source)?)),
         _ => return Ok(Command::new(capi::compile(source)?)),
     };
     // We stop some programs with SIGINT. If this process runs as a background job of a shell, the

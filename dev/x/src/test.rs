@@ -4,7 +4,7 @@
 //! determines which run in parallel.
 
 pub(crate) mod deadline;
-pub mod executables;
+mod executables;
 pub mod parallel;
 mod parts;
 mod progress;

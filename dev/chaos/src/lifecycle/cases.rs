@@ -4,7 +4,7 @@
 //! editing zoo.cfg. After an operator mistake, a log message must name the problem and the
 //! correctly configured servers must keep serving.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -13,8 +13,8 @@ use pinfold_client::{Acl, CreateMode, MultiOp};
 use pinfold_proto::records::ReconfigRequest;
 use tokio::task::JoinSet;
 
-use super::damage;
 use super::deployment::{Deployment, PEER_PORT, ZooCfg, with_timeout, write_with_retry};
+use super::{damage, upgrade};
 use crate::workload::ROOT;
 
 /// A sequence of operator actions and the checks that follow them.
@@ -96,7 +96,7 @@ impl Case {
             Case::WrongFile => wrong_file(deployment).await,
             Case::LostMajority => lost_majority(deployment).await,
             Case::LatePeers => late_peers(deployment).await,
-            Case::Upgrade(released) => upgrade(deployment, released).await,
+            Case::Upgrade(released) => upgrade::run(deployment, released).await,
         }
     }
 }
@@ -350,13 +350,5 @@ async fn late_peers(deployment: &mut Deployment) -> Result<()> {
     deployment.start(&[3]).await?;
     deployment.start_clients(3).await?;
     deployment.start(&[2]).await?;
-    deployment.kill_each_and_verify(&[1, 2, 3]).await
-}
-
-async fn upgrade(deployment: &mut Deployment, released: &Path) -> Result<()> {
-    let current = std::mem::replace(&mut deployment.cluster.program, released.to_owned());
-    deployment.bootstrap(&ZooCfg::new(3), 3).await?;
-    deployment.cluster.program = current;
-    deployment.rolling_restart(&[1, 2, 3]).await?;
     deployment.kill_each_and_verify(&[1, 2, 3]).await
 }

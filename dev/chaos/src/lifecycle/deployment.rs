@@ -64,7 +64,6 @@ impl ZooCfg {
 /// The result of one case.
 #[derive(Debug, Default, serde::Serialize)]
 pub(super) struct CaseReport {
-    #[serde(rename = "story")]
     name: String,
     seconds: u64,
     writes: u64,

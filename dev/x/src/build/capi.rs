@@ -12,7 +12,6 @@ use clap::ValueEnum;
 use fs_err as fs;
 use programs::Linkage;
 pub(crate) use programs::{FLAGS, package_flags, sources_for_macos};
-pub use programs::{Test, tests};
 
 use crate::build::target::{OperatingSystem, Target};
 use crate::build::workspace;
@@ -103,7 +102,7 @@ fn test(prefix: &Path, is_selected: impl Fn(&str) -> bool) -> Result<()> {
         ("members.cpp".to_owned(), Box::new(checks::members)),
         ("cmake".to_owned(), Box::new(checks::cmake)),
     ];
-    for program in tests(&workspace::root(), &programs::output_dir()?)? {
+    for program in programs::tests()? {
         checks.push((program.name(), Box::new(move |prefix| program.run(prefix))));
     }
     checks.retain(|(name, _)| is_selected(name));
@@ -129,7 +128,7 @@ pub fn compile(source: &Path) -> Result<PathBuf> {
     let built = build(false)?;
     let prefix = built.join("capi");
     install(&built, &prefix, false)?;
-    programs::compile(&prefix, source, &programs::output_dir()?, Linkage::Shared, &[])
+    programs::compile(&prefix, source, Linkage::Shared, &[])
 }
 
 /// Returns a command that runs the C compiler (`$CC` or `cc`) in C11 mode.

@@ -7,13 +7,14 @@ use std::env::consts::{ARCH, DLL_PREFIX, DLL_SUFFIX, OS};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 use anyhow::Result;
 use fs_err as fs;
 
 use crate::build::installation::Installation;
 use crate::build::languages::Program;
-use crate::build::{cache, maven, workspace, zookeeper};
+use crate::build::{cache, maven, release, workspace, zookeeper};
 use crate::files;
 use crate::step::{self, Steps};
 
@@ -100,15 +101,36 @@ pub fn program(source: &Path) -> Result<Program> {
         eprintln!("compiling the Kotlin package and the examples");
         compile(maven()?.arg("test-compile"))?;
     }
-    let (jars, dir) = (fs::read_to_string(dir.join(CLASSPATH))?, dir.display());
+    let examples = if release::contains(source) { compile_released()? } else { dir.clone() };
+    let jars = fs::read_to_string(dir.join(CLASSPATH))?;
+    let (dir, examples) = (dir.display(), examples.display());
     let command = vec![
         "java".to_owned(),
         format!("-Djna.library.path={}", library_dir.display()),
         "-cp".to_owned(),
-        format!("{dir}/classes:{dir}/test-classes:{}", jars.trim()),
+        format!("{dir}/classes:{examples}/test-classes:{}", jars.trim()),
         main_class(source),
     ];
     Ok(Program { language: "kotlin", command })
+}
+
+/// Compiles the last release's examples against the current classes, and returns the build
+/// directory. Only the first call in a process runs Maven.
+fn compile_released() -> Result<PathBuf> {
+    static COMPILED: OnceLock<Result<PathBuf>> = OnceLock::new();
+    step::once(&COMPILED, || {
+        // pom.xml compiles the examples beside its directory. This copy has no other sources.
+        let project = release::examples()?.with_file_name("kotlin");
+        files::remove_dir(&project)?;
+        files::copy(&workspace::root().join("kotlin/pom.xml"), &project.join("pom.xml"))?;
+        let dir = project.join("target");
+        files::symlink(&build_dir()?.join("classes"), &dir.join("classes"))?;
+
+        let mut maven = maven::batch(&project, &cache::dir()?.join("maven"));
+        maven.arg(format!("-Dbuild.folder={}", dir.display()));
+        step::output(maven.args(["--activate-profiles", "oldest", "test-compile"]))?;
+        Ok(dir)
+    })
 }
 
 /// Builds the jar in `dir`, and installs it in the local Maven repository `repository`.

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::build::{capi, node, python, workspace};
+use crate::build::{capi, kotlin, node, python, rust, workspace};
 use crate::files;
 
 /// A program that is built and ready to start.
@@ -32,7 +32,16 @@ pub const LANGUAGES: &[&str] = &["rust", "python", "node", "c"];
 
 /// Builds the example `name`, such as `01-hello`, in the given language.
 pub fn example(language: &str, name: &str) -> Result<Program> {
-    prepare(language, || binary_name(&source(name, "rs")?), |extension| source(name, extension))
+    example_in(&workspace::root().join("examples"), language, name)
+}
+
+/// Builds the example `name` of the directory `examples`, which may belong to the last release.
+pub(crate) fn example_in(examples: &Path, language: &str, name: &str) -> Result<Program> {
+    let source = |extension: &str| source_in(examples, name, extension);
+    match language {
+        "kotlin" => kotlin::program(&source("kt")?),
+        _ => prepare(language, || rust::program(&source("rs")?), source),
+    }
 }
 
 /// Builds the conformance driver for a language.
@@ -75,53 +84,51 @@ pub fn fleet(language: &str) -> Result<Program> {
 /// other languages, `stem` is the path of the source file without its extension.
 fn tool(language: &str, binary: &str, stem: &str) -> Result<Program> {
     let stem = workspace::root().join(stem);
-    prepare(language, || Ok(binary.to_owned()), |extension| Ok(stem.with_extension(extension)))
+    prepare(language, || workspace::binary(binary), |extension| Ok(stem.with_extension(extension)))
 }
 
-/// Builds a program. For Rust, `binary` returns the name of the cargo target. For the other
+/// Builds a program. For Rust, `binary` builds it and returns its path. For the other
 /// languages, `source` maps a file extension to the source file.
 fn prepare(
     language: &str,
-    binary: impl FnOnce() -> Result<String>,
+    binary: impl FnOnce() -> Result<PathBuf>,
     source: impl FnOnce(&str) -> Result<PathBuf>,
 ) -> Result<Program> {
     let (language, command) = match language {
-        "rust" => ("rust", vec![workspace::binary(&binary()?)?]),
+        "rust" => ("rust", vec![binary()?]),
         "python" => ("python", vec![python::interpreter()?, source("py")?]),
         "node" => ("node", vec![node::prepare().map(|()| "node".into())?, source("mjs")?]),
         "c" => ("c", vec![capi::compile(&source("c")?)?]),
+        "cpp" => ("cpp", vec![capi::compile(&source("cpp")?)?]),
         _ => bail!("unknown language {language:?}: expected one of {}", LANGUAGES.join(", ")),
     };
     let command = command.iter().map(|path| path.to_string_lossy().into_owned()).collect();
     Ok(Program { language, command })
 }
 
-/// Returns the name of the cargo target whose main file is `source`.
-pub(crate) fn binary_name(source: &Path) -> Result<String> {
-    let packages = workspace::packages()?;
-    let mut targets = packages.into_iter().flat_map(|package| package.targets);
-    let target = targets.find(|target| target.src_path.as_std_path() == source);
-    Ok(target.with_context(|| format!("{} is not a cargo target", source.display()))?.name)
-}
-
 /// Returns the source file of `example` that has the given extension.
 pub fn source(example: &str, extension: &str) -> Result<PathBuf> {
-    let dir = workspace::root().join("examples").join(example);
+    source_in(&workspace::root().join("examples"), example, extension)
+}
+
+/// Like [`source`], but for an example in the directory `examples`.
+pub(crate) fn source_in(examples: &Path, example: &str, extension: &str) -> Result<PathBuf> {
+    let dir = examples.join(example);
     let source = files::list(&dir, &format!(".{extension}"))?.pop();
     source.with_context(|| format!("{} has no .{extension} file", dir.display()))
 }
 
-/// Returns the program in examples/moving for `library` and `side`, which is `theirs` or `ours`.
+/// Returns the program in `dir` for `library` and `side`, which is `theirs` or `ours`.
 ///
 /// The search ignores case, underscores and extensions, so it finds both `kazoo_ours.py` and
 /// `CuratorOurs.kt`.
-pub(crate) fn comparison(library: &str, side: &str) -> Result<PathBuf> {
+pub(crate) fn comparison(dir: &Path, library: &str, side: &str) -> Result<PathBuf> {
     let wanted = format!("{library}{side}");
     let is_wanted = |path: &PathBuf| {
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
         stem.replace('_', "").eq_ignore_ascii_case(&wanted)
     };
-    let files = files::list(&workspace::root().join("examples/moving"), "")?;
+    let files = files::list(dir, "")?;
     let file = files.into_iter().find(is_wanted);
     file.with_context(|| format!("examples/moving has no {side:?} program for {library}"))
 }

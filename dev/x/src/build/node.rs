@@ -11,7 +11,6 @@ use std::sync::OnceLock;
 use anyhow::Result;
 use fs_err as fs;
 
-use crate::build::release::Release;
 use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::files;
@@ -59,11 +58,6 @@ pub(crate) fn run(args: Args) -> Result<()> {
     test(args.only.as_deref().unwrap_or_default())
 }
 
-/// Returns the reason why the Node package cannot be built, or `None` if it can.
-pub fn unavailable_reason() -> Option<&'static str> {
-    step::require(TOOLS).is_err().then_some("Node 20 or npm is missing")
-}
-
 /// Builds the package in place, so that programs under `examples/` can import `pinfold`.
 ///
 /// Only the first call in a process builds anything.
@@ -81,27 +75,6 @@ pub fn prepare_optimised() -> Result<()> {
 /// Returns the `node_modules` directory into which [`prepare`] links the package.
 pub fn modules() -> PathBuf {
     workspace::root().join("examples/node_modules")
-}
-
-/// Replaces the package in the sources of `release` with the current build, and keeps its tests.
-pub fn replace_released_package(release: &Release) -> Result<()> {
-    prepare()?;
-    dependencies()?;
-    let current = package();
-    let released = release.path("node");
-    // Node resolves links, and the tests expect the package's files beside their own directory.
-    let mut sources = files::list(&current, "")?;
-    sources.retain(|path| path.is_file());
-    for dir in ["dist", "native", "src"] {
-        files::remove_dir(&released.join(dir))?;
-        sources.extend(files::below(&current.join(dir))?);
-    }
-    for source in sources {
-        let copy = released.join(source.strip_prefix(&current)?);
-        files::replace(&copy, |path| Ok(fs::copy(&source, path).map(drop)?))?;
-    }
-    files::symlink(&current.join("node_modules"), &released.join("node_modules"))?;
-    files::symlink(&released, &release.path("examples/node_modules/pinfold"))
 }
 
 fn package() -> PathBuf {
@@ -138,12 +111,6 @@ pub fn compile() -> Result<()> {
     Ok(())
 }
 
-/// Writes the package's type declarations, without comments, to `dir`.
-pub fn declarations(dir: &Path) -> Result<()> {
-    let options = ["--emitDeclarationOnly", "--removeComments", "--outDir"];
-    step::run(tsc("tsconfig.json")?.args(options).arg(dir))
-}
-
 /// Type-checks the package's sources without writing any output.
 pub(crate) fn check_types() -> Result<()> {
     step::run(tsc("tsconfig.json")?.arg("--noEmit"))
@@ -155,7 +122,7 @@ pub(crate) fn module_name(target: Target) -> String {
 }
 
 /// Runs `npm ci`, unless the lock file is unchanged since the last installation.
-pub fn dependencies() -> Result<()> {
+pub(crate) fn dependencies() -> Result<()> {
     let _guard = files::lock(&workspace::target_dir()?.join("npm.lock"))?;
     let lock = fs::read_to_string(package().join("package-lock.json"))?;
     let stamp = package().join("node_modules/.pinfold-lock");
@@ -183,7 +150,7 @@ fn tsc(project: &str) -> Result<Command> {
 }
 
 /// Returns a `node --test` command for the package in `dir` that runs several files at once.
-pub fn test_runner(dir: &Path) -> Command {
+pub(crate) fn test_runner(dir: &Path) -> Command {
     let mut command = Command::new("node");
     command.current_dir(dir).args(["--expose-gc", "--test"]);
     command.arg(format!("--test-concurrency={}", parallel::per_core(1)));
@@ -193,7 +160,7 @@ pub fn test_runner(dir: &Path) -> Command {
 }
 
 /// Returns the test files of the package in `dir`.
-pub fn test_files(dir: &Path) -> Result<Vec<PathBuf>> {
+fn test_files(dir: &Path) -> Result<Vec<PathBuf>> {
     let tests = dir.join("test");
     let mut files = files::list(&tests, ".test.mjs")?;
     for subdirectory in files::list(&tests, "")?.iter().filter(|path| path.is_dir()) {

@@ -1,5 +1,6 @@
 //! Runs the task in `examples/app` on `pinfold work`, with a caller in another language.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -7,7 +8,6 @@ use anyhow::{Result, ensure};
 use rustix::process::Signal;
 
 use super::{Args, start_server};
-use crate::build::workspace;
 use crate::processes::Process;
 use crate::step;
 
@@ -26,29 +26,27 @@ const PAIRS: &[(&str, &str)] = &[
 /// The extensions of the files that define the task. `chain.py` uses each as an ability.
 const LANGUAGES: &[&str] = &["c", "cpp", "rs", "py", "mjs"];
 
-pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
+pub(super) fn run(args: &Args, dir: &Path, failures: &mut Vec<String>) {
     for (tasks, caller) in PAIRS {
         let name = format!("app/{caller} with the workers of app/{tasks}");
         if args.selects(&name) {
-            step::record_result(&name, run_pair(tasks, caller), failures);
+            step::record_result(&name, run_pair(dir, tasks, caller), failures);
         }
     }
     let name = "app/chain.py with workers in every language";
     if args.selects(name) {
-        step::record_result(name, run_chain(), failures);
+        step::record_result(name, run_chain(dir), failures);
     }
 }
 
-fn run_pair(tasks: &str, caller: &str) -> Result<()> {
+fn run_pair(dir: &Path, tasks: &str, caller: &str) -> Result<()> {
     let (_data, server) = start_server()?;
-    let dir = workspace::root().join("examples/app");
     let mut caller = super::command(&dir.join(caller))?;
     check_sum(super::work(&dir.join(tasks))?, &mut caller, server.address())
 }
 
-fn run_chain() -> Result<()> {
+fn run_chain(dir: &Path) -> Result<()> {
     let (_data, server) = start_server()?;
-    let dir = workspace::root().join("examples/app");
     let variables = [("PINFOLD_HOSTS", server.address()), ("PYTHONDONTWRITEBYTECODE", "1")];
     let start = |language: &&str| {
         let mut work = super::work(&dir.join("tasks").with_extension(language))?;

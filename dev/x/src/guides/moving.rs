@@ -10,7 +10,7 @@ use anyhow::Result;
 
 use super::{Args, start_server};
 use crate::build::third_party::{self, KAZOO};
-use crate::build::{cache, languages::comparison, workspace};
+use crate::build::{cache, languages::comparison};
 use crate::step::{self, Steps};
 
 const BULLMQ: &str = include_str!("../../../../examples/moving/bullmq/package.json");
@@ -62,21 +62,25 @@ const LIBRARIES: &[Library] = &[
     },
 ];
 
-pub(super) fn run(args: &Args, failures: &mut Vec<String>) -> Result<()> {
+pub(super) fn run(args: &Args, dir: &Path, failures: &mut Vec<String>) -> Result<()> {
     let libraries: Vec<_> = LIBRARIES.iter().filter(|library| args.selects(library.name)).collect();
     let mut steps = Steps::new(libraries.len());
     for Library { name, cache_entries, command } in libraries {
         steps.next(format!("comparing {name} with Pinfold"));
-        let ours = comparison(name, "ours").and_then(|source| super::command(&source));
-        let result = ours.and_then(|command| check(command, name, false));
+        let ours = comparison(dir, name, "ours").and_then(|source| super::command(&source));
+        let result = ours.and_then(|command| check(command, dir, name, false));
         step::record_result(&format!("moving from {name}, ours"), result, failures);
+        // Their program does not use the current packages.
+        if args.origin.released {
+            continue;
+        }
         if args.quick && !cache_entries.iter().all(|entry| cache::contains(entry)) {
             println!("moving from {name}, theirs: not cached; `cargo x test --all` downloads it");
             continue;
         }
-        match command(&comparison(name, "theirs")?) {
+        match command(&comparison(dir, name, "theirs")?) {
             Ok(command) => {
-                let result = check(command, name, cache_entries.contains(&"redis"));
+                let result = check(command, dir, name, cache_entries.contains(&"redis"));
                 step::record_result(&format!("moving from {name}, theirs"), result, failures);
             }
             Err(reason) => step::skip(format!("the {name} program"), reason),
@@ -86,7 +90,7 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) -> Result<()> {
 }
 
 /// Runs a program against a new server and checks that it prints the output expected for `library`.
-fn check(mut command: Command, library: &str, needs_redis: bool) -> Result<()> {
+fn check(mut command: Command, dir: &Path, library: &str, needs_redis: bool) -> Result<()> {
     let (_data, server) = if needs_redis {
         let data = tempfile::tempdir()?;
         let redis = third_party::start_redis(data.path())?;
@@ -94,7 +98,7 @@ fn check(mut command: Command, library: &str, needs_redis: bool) -> Result<()> {
     } else {
         start_server()?
     };
-    let expected = workspace::root().join(format!("examples/moving/{library}.txt"));
+    let expected = dir.join(format!("{library}.txt"));
     step::expect_output(command.arg(server.address()), &expected)
 }
 

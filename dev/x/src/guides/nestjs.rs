@@ -1,5 +1,6 @@
 //! Tests the module in `examples/frameworks/nestjs` with the real NestJS.
 
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
@@ -11,15 +12,15 @@ use crate::{files, step};
 
 const PACKAGES: &str = include_str!("../../../../examples/frameworks/nestjs/package.json");
 
-pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
+pub(super) fn run(args: &Args, sources: &Path, failures: &mut Vec<String>) {
     const NAME: &str = "nestjs";
     if args.selects(NAME) {
-        step::record_result(NAME, test(), failures);
+        step::record_result(NAME, test(sources), failures);
     }
 }
 
 /// Copies the module beside its dependencies, compiles it with `--strict` and runs its tests.
-fn test() -> Result<()> {
+fn test(sources: &Path) -> Result<()> {
     node::prepare()?;
     let (root, dir) = (workspace::root(), tempfile::tempdir()?);
     let modules = dir.path().join("node_modules");
@@ -27,7 +28,7 @@ fn test() -> Result<()> {
     files::symlink(&installed.join("@nestjs"), &modules.join("@nestjs"))?;
     files::symlink(&root.join("node"), &modules.join("pinfold"))?;
     files::symlink(&root.join("node/node_modules/@types"), &modules.join("@types"))?;
-    for source in files::list(&root.join("examples/frameworks/nestjs"), ".mts")? {
+    for source in files::list(sources, ".mts")? {
         fs::copy(&source, dir.path().join(source.file_name().unwrap_or_default()))?;
     }
 

@@ -1,5 +1,6 @@
 //! Tests the recipes in `examples/observability` with the real SDKs of both languages.
 
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
@@ -13,15 +14,15 @@ pub(crate) const REQUIREMENTS: &str =
     include_str!("../../../../examples/observability/requirements.txt");
 const NODE_PACKAGES: &str = include_str!("../../../../examples/observability/package.json");
 
-pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
+pub(super) fn run(args: &Args, sources: &Path, failures: &mut Vec<String>) {
     const NAME: &str = "observability";
     if args.selects(NAME) {
-        step::record_result(NAME, test(), failures);
+        step::record_result(NAME, test(sources), failures);
     }
 }
 
 /// Copies the recipes beside their dependencies, compiles them with `--strict` and runs their test.
-fn test() -> Result<()> {
+fn test(sources: &Path) -> Result<()> {
     python::interpreter()?;
     node::prepare()?;
     let (root, dir) = (workspace::root(), tempfile::tempdir()?);
@@ -31,8 +32,7 @@ fn test() -> Result<()> {
         files::symlink(&installed.join(name), &modules.join(name))?;
     }
     files::symlink(&root.join("node"), &modules.join("pinfold"))?;
-    let sources = root.join("examples/observability");
-    for source in [files::list(&sources, ".mts")?, files::list(&sources, ".py")?].concat() {
+    for source in [files::list(sources, ".mts")?, files::list(sources, ".py")?].concat() {
         fs::copy(&source, dir.path().join(source.file_name().unwrap_or_default()))?;
     }
 

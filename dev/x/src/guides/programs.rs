@@ -3,7 +3,7 @@
 //! `cargo x chaos outages` runs the tutorials' leaders.
 
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use pinfold_process::{ServerProcess, free_port};
 use rustix::process::Signal;
 
 use super::{Args, start_server};
-use crate::build::{cache, capi, kotlin, node, python, workspace};
+use crate::build::{cache, capi, kotlin, node, python, rust, workspace};
 use crate::processes::Process;
 use crate::step::{self, Steps};
 
@@ -74,7 +74,6 @@ const SCENARIOS: &[Scenario] = &[
         reactions: &[],
     },
     Scenario { background: None, programs: &["registry.py", "registry.mjs"], reactions: &[] },
-    Scenario { background: None, programs: &["test_reference.py"], reactions: &[] },
     Scenario { background: None, programs: &["test_leader.py", "leader.test.mjs"], reactions: &[] },
     Scenario {
         background: Some("work.py"),
@@ -99,8 +98,10 @@ const HOLDERS: &str = "test_holders.py";
 const RUST_SERVICE: &str = "test_service.py";
 /// The test of the output that the guides show, which starts its own servers.
 const TRANSCRIPTS: &str = "test_transcripts.py";
+/// The test of the names in the generated reference pages.
+const REFERENCE: &str = "test_reference.py";
 
-pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
+pub(super) fn run(args: &Args, dir: &Path, failures: &mut Vec<String>) {
     let is_selected =
         |scenario: &&Scenario| scenario.programs.iter().any(|name| args.selects(name));
     let scenarios: Vec<&Scenario> = SCENARIOS.iter().filter(is_selected).collect();
@@ -108,45 +109,49 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     for scenario in scenarios {
         let names = [scenario.background.as_slice(), scenario.programs].concat().join(", ");
         steps.next(format!("running {names}"));
-        step::record_result(&names, run_scenario(scenario), failures);
+        step::record_result(&names, run_scenario(dir, scenario), failures);
     }
     if args.selects(SHARDS) {
-        step::record_result(SHARDS, check_shards(), failures);
+        step::record_result(SHARDS, check_shards(dir), failures);
     }
     if args.selects(PARTITIONS) {
-        step::record_result(PARTITIONS, check_partitions(), failures);
+        step::record_result(PARTITIONS, check_partitions(dir), failures);
     }
     if args.selects(HOLDERS) {
-        step::record_result(HOLDERS, check_holders(), failures);
+        step::record_result(HOLDERS, check_holders(dir), failures);
     }
     if args.selects(RUST_SERVICE) {
-        step::record_result(RUST_SERVICE, check_rust_service(), failures);
+        step::record_result(RUST_SERVICE, check_rust_service(dir), failures);
     }
-    if args.selects(TRANSCRIPTS) {
-        step::record_result(TRANSCRIPTS, check_transcripts(), failures);
+    // These two test the pages of the working tree.
+    if args.selects(TRANSCRIPTS) && !args.origin.released {
+        step::record_result(TRANSCRIPTS, check_transcripts(dir), failures);
+    }
+    if args.selects(REFERENCE) && !args.origin.released {
+        step::record_result(REFERENCE, check_reference(dir), failures);
     }
     if args.selects("tsconfig.json") {
-        step::record_result("tsconfig.json", check_types(), failures);
+        step::record_result("tsconfig.json", check_types(dir), failures);
     }
     for [tasks, caller, output] in TUTORIALS.iter().filter(|[_, caller, _]| args.selects(caller)) {
-        step::record_result(caller, check_tutorial(tasks, caller, output), failures);
+        step::record_result(caller, check_tutorial(dir, tasks, caller, output), failures);
     }
 }
 
-fn run_scenario(scenario: &Scenario) -> Result<()> {
+fn run_scenario(dir: &Path, scenario: &Scenario) -> Result<()> {
     let (_data, server) = start_server()?;
     let background =
-        scenario.background.map(|name| Background::start(name, &server)).transpose()?;
+        scenario.background.map(|name| Background::start(dir, name, &server)).transpose()?;
     if let Some(background) = &background {
         // The first line shows that the program is ready.
         background.next_line()?;
     }
     for (index, name) in scenario.programs.iter().enumerate() {
-        let mut command = command(name, &server)?;
+        let mut command = command(dir, name, &server)?;
         if name.contains("test") {
             step::output(&mut command)?;
         } else {
-            step::expect_output(&mut command, &expected_output(name))?;
+            step::expect_output(&mut command, &expected_output(dir, name))?;
         }
         if let (Some(background), Some(expected)) = (&background, scenario.reactions.get(index)) {
             background.expect(expected)?;
@@ -157,79 +162,79 @@ fn run_scenario(scenario: &Scenario) -> Result<()> {
 
 /// Returns the file with the output of the program `name`. A program that prints the same text in
 /// every language has one file for all of them.
-fn expected_output(name: &str) -> PathBuf {
-    let own = path(&format!("{name}.txt"));
-    if own.exists() { own } else { path(name).with_extension("txt") }
+fn expected_output(dir: &Path, name: &str) -> PathBuf {
+    let own = dir.join(format!("{name}.txt"));
+    if own.exists() { own } else { dir.join(name).with_extension("txt") }
 }
 
-fn check_shards() -> Result<()> {
-    let mut test = pytest(SHARDS)?;
-    test.env("C_MASTER", capi::compile(&path("shards/master.c"))?);
-    test.env("C_WORKER", capi::compile(&path("shards/worker.c"))?);
+fn check_shards(dir: &Path) -> Result<()> {
+    let mut test = pytest(dir, SHARDS)?;
+    test.env("C_MASTER", capi::compile(&dir.join("shards/master.c"))?);
+    test.env("C_WORKER", capi::compile(&dir.join("shards/worker.c"))?);
     step::output(&mut test).map(drop)
 }
 
-fn check_partitions() -> Result<()> {
-    let mut test = pytest(PARTITIONS)?;
-    test.env("C_CONSUMER", capi::compile(&path("partitions/consumer.c"))?);
+fn check_partitions(dir: &Path) -> Result<()> {
+    let mut test = pytest(dir, PARTITIONS)?;
+    test.env("C_CONSUMER", capi::compile(&dir.join("partitions/consumer.c"))?);
     test.env("C_PREFIX", workspace::debug_dir()?.join("capi"));
     step::output(&mut test).map(drop)
 }
 
-fn check_holders() -> Result<()> {
-    let mut test = pytest(HOLDERS)?;
-    test.env("C_LEADER", capi::compile(&path("polling_leader.c"))?);
+fn check_holders(dir: &Path) -> Result<()> {
+    let mut test = pytest(dir, HOLDERS)?;
+    test.env("C_LEADER", capi::compile(&dir.join("polling_leader.c"))?);
     if !step::skip_without(kotlin::TOOLS, "the Kotlin guide's leader") {
-        test.env("KOTLIN_LEADER", kotlin::program(&path("Service.kt"))?.command.join("\n"));
+        test.env("KOTLIN_LEADER", kotlin::program(&dir.join("Service.kt"))?.command.join("\n"));
     }
     step::output(&mut test).map(drop)
 }
 
-fn check_rust_service() -> Result<()> {
-    let mut test = pytest(RUST_SERVICE)?;
-    test.env("RUST_SERVICE", workspace::binary("service")?);
+fn check_rust_service(dir: &Path) -> Result<()> {
+    let mut test = pytest(dir, RUST_SERVICE)?;
+    test.env("RUST_SERVICE", rust::program(&dir.join("service.rs"))?);
     step::output(&mut test).map(drop)
 }
 
-fn check_transcripts() -> Result<()> {
+fn check_transcripts(dir: &Path) -> Result<()> {
     // The tutorial's three servers have three ports each, and two other guides start one server.
     let ports: Vec<String> = (0..11).map(|_| free_port().to_string()).collect();
-    step::output(pytest(TRANSCRIPTS)?.env("FREE_PORTS", ports.join(" "))).map(drop)
+    step::output(pytest(dir, TRANSCRIPTS)?.env("FREE_PORTS", ports.join(" "))).map(drop)
+}
+
+fn check_reference(dir: &Path) -> Result<()> {
+    step::output(&mut pytest(dir, REFERENCE)?).map(drop)
 }
 
 /// Checks the coordination examples for Node with strict TypeScript.
-fn check_types() -> Result<()> {
+fn check_types(dir: &Path) -> Result<()> {
     node::prepare()?;
     let tsc = workspace::root().join("node/node_modules/typescript/bin/tsc");
-    step::run(Command::new("node").arg(tsc).arg("-p").arg(path("tsconfig.json")))
+    step::run(Command::new("node").arg(tsc).arg("-p").arg(dir.join("tsconfig.json")))
 }
 
 /// Runs the task of a tutorial on `pinfold work`, and checks what its caller prints.
-fn check_tutorial(tasks: &str, caller: &str, output: &str) -> Result<()> {
+fn check_tutorial(dir: &Path, tasks: &str, caller: &str, output: &str) -> Result<()> {
     let (_data, server) = start_server()?;
-    let mut caller = command(caller, &server)?;
-    let mut work = super::work(&path(tasks))?;
+    let mut caller = command(dir, caller, &server)?;
+    let mut work = super::work(&dir.join(tasks))?;
     let workers =
         Process::spawn("pinfold work", work.env("PINFOLD_HOSTS", server.address()), drop)?;
-    step::expect_output(&mut caller, &path(output))?;
+    step::expect_output(&mut caller, &dir.join(output))?;
     workers.signal(Signal::TERM)?;
     workers.wait(TIMEOUT).map(drop)
 }
 
-fn path(name: &str) -> PathBuf {
-    workspace::root().join("examples/guides").join(name)
-}
-
-fn command(name: &str, server: &ServerProcess) -> Result<Command> {
+fn command(dir: &Path, name: &str, server: &ServerProcess) -> Result<Command> {
     let mut command =
-        if name.contains("test_") { pytest(name) } else { super::command(&path(name)) }?;
+        if name.contains("test_") { pytest(dir, name) } else { super::command(&dir.join(name)) }?;
     command.env("PINFOLD_HOSTS", server.address());
     Ok(command)
 }
 
 /// Returns a command that runs a pytest file with the package's fixtures. The tests may also start
 /// workers in Node.
-fn pytest(name: &str) -> Result<Command> {
+fn pytest(dir: &Path, name: &str) -> Result<Command> {
     python::interpreter()?;
     node::prepare()?;
     let requirements = include_str!("../../../../examples/guides/requirements.txt");
@@ -237,7 +242,7 @@ fn pytest(name: &str) -> Result<Command> {
     command.env("PYTHONPATH", workspace::root().join("python/src"));
     // pytest discovers the plugin by itself only if the package is installed.
     command.args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "pinfold.pytest_plugin"]);
-    step::prepend_path(command.arg(path(name)), &workspace::debug_dir()?);
+    step::prepend_path(command.arg(dir.join(name)), &workspace::debug_dir()?);
     Ok(command)
 }
 
@@ -249,11 +254,11 @@ struct Background {
 }
 
 impl Background {
-    fn start(name: &'static str, server: &ServerProcess) -> Result<Background> {
+    fn start(dir: &Path, name: &'static str, server: &ServerProcess) -> Result<Background> {
         let (sender, lines) = channel();
         // Sending fails only after the scenario has ended.
         let forward = move |line| drop(sender.send(line));
-        let process = Process::spawn(name, &mut command(name, server)?, forward)?;
+        let process = Process::spawn(name, &mut command(dir, name, server)?, forward)?;
         Ok(Background { name, process, lines })
     }
 

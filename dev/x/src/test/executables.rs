@@ -18,7 +18,7 @@ struct Executable {
 }
 
 /// Sets the number of threads of Rust's test harness, unless the user has chosen one.
-pub fn set_threads(command: &mut Command) -> &mut Command {
+pub(super) fn set_threads(command: &mut Command) -> &mut Command {
     const VARIABLE: &str = "RUST_TEST_THREADS";
     if std::env::var_os(VARIABLE).is_none() {
         command.env(VARIABLE, parallel::per_core(2).to_string());

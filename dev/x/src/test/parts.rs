@@ -42,8 +42,6 @@ pub(super) const BASIC: &[Stage] = &[
 /// The level that `cargo x test --extended` runs.
 pub(super) const EXTENDED: &[Stage] = &[
     Stage { lanes: &[&[HARNESS_CLIPPY], &[DENY, CHECK, MACOS]], shared: &[] },
-    // The released tests occupy all cores, and their time limits cannot be raised.
-    Stage { lanes: &[&[RELEASED]], shared: &[] },
     Stage {
         lanes: &[KOTLIN_LANE, CROSS_LANGUAGE_LANE, COMPUTE_LANE, WAITING_LANE],
         shared: SERVER_PARTS,
@@ -88,10 +86,6 @@ const HARNESS_CLIPPY: Part =
 const DENY: Part =
     Part::new("deny", "Check the licences, sources and macOS libraries of the dependencies")
         .runs("check deny");
-const RELEASED: Part =
-    Part::new("released", "Check that the APIs, tests and data of released versions still work")
-        .runs("conformance released")
-        .options("--quick", "");
 
 /// The parts that use the Kotlin package, which is built in place, and those that use namespaces.
 const KOTLIN_LANE: &[Part] = &[
@@ -104,6 +98,12 @@ const KOTLIN_LANE: &[Part] = &[
     Part::new("guides", "Run the programs from the guides and the migration tables")
         .runs("part guides")
         .options("--quick", ""),
+    Part::new("released-examples", "Run the last release's examples in every language")
+        .runs("part examples --released"),
+    // The short form has all Rust programs, and those of the tutorials that finish quickly.
+    Part::new("released-guides", "Run the programs from the last release's guides")
+        .runs("part guides --released")
+        .options("app/remote test_service export store znodes lock. submit.", ""),
     // Only the long form has the test with Kubernetes, whose API server is a download of 200 MB.
     Part::new("operations", "Test the units, the Compose file, the manifests and the alert rules")
         .runs("part guides operations")
@@ -153,6 +153,8 @@ const WAITING_LANE: &[Part] = &[
 
 /// The parts that can run beside any other.
 const SERVER_PARTS: &[Part] = &[
+    Part::new("released", "Open the data of every release, and share a queue with the last one")
+        .runs("conformance released"),
     Part::new("cpp", "Test the C++ wrapper and examples").runs("build capi --test --language cpp"),
     Part::new("migration", "Move the data of a killed Apache ZooKeeper to Pinfold and back")
         .runs("conformance migration")
@@ -173,6 +175,8 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("lifecycle", "Test first starts, edited settings, lost disks and operator mistakes")
         .runs("chaos lifecycle")
         .options("--quick", ""),
+    Part::new("upgrade", "Upgrade three servers of the last release, one at a time")
+        .runs("chaos lifecycle --upgrade"),
     Part::new("recovery", "Back up, wipe, restore and reconfigure ensembles in random order")
         .runs("chaos recovery")
         .options("--seeds 0..4", "--seeds 0..300"),

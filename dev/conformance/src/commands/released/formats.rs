@@ -6,9 +6,7 @@ use xtask::build::release::RELEASES;
 use xtask::build::workspace;
 
 use super::list::{self, Entries};
-use super::{Comparison, read, words};
-
-pub(super) const LIST: &str = "formats.txt";
+use super::read;
 
 const PAGE: &str = "docs/compatibility.md";
 
@@ -30,13 +28,10 @@ const CONSTANTS: &[(&str, &str, &str)] = &[
     ("state in a snapshot", "core/state/src/snapshot.rs", "FORMAT"),
 ];
 
-pub(super) fn prepare() -> Result<Comparison> {
-    let entries = entries()?;
-    Ok(Box::new(move |release| {
-        list::broken(LIST, release, |format, claim| {
-            entries.contains(&(format.to_owned(), claim.to_owned()))
-        })
-    }))
+pub(super) fn check() -> Result<()> {
+    let missing = &list::released()? - &entries()?;
+    ensure!(missing.is_empty(), "{PAGE} no longer states what a release promised: {missing:?}");
+    Ok(())
 }
 
 /// Returns an entry for each format version that the page lists as readable.
@@ -66,7 +61,8 @@ pub(super) fn entries() -> Result<Entries> {
         let row = rows.iter().find(|row| row.0 == *format);
         let (_, written, also_read) = row.with_context(|| format!("{PAGE} lacks `{format}`"))?;
         ensure!(version == *written, "{constant} in {file} is {version}, but {PAGE} has {written}");
-        for version in words(also_read).chain([version]) {
+        let earlier = also_read.split(|c: char| !c.is_ascii_digit()).filter(|it| !it.is_empty());
+        for version in earlier.chain([version]) {
             entries.insert((format.to_string(), format!("version {version} is readable")));
         }
     }

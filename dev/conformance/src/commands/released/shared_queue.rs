@@ -1,31 +1,28 @@
-//! Checks that masters and workers of a release share a task queue with the current ones.
+//! Checks that the processes of the last release share a task queue with the current ones.
 //!
-//! Each version runs a master, a worker and a claiming worker. The masters take turns to lead,
-//! while processes are killed in the middle of their work. Every task must end with its own result,
-//! and both masters must run the schedules that either version has stored. Only a current worker
-//! may run a task with inputs.
+//! In the main scenario, each version runs a master, a worker and a claiming worker. The masters
+//! take turns to lead, while processes are killed in the middle of their work. Every task must end
+//! with its own result, and both masters must run the schedules that either version has stored.
 
+mod announcements;
 mod cancellations;
+mod supervision;
+mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
-use pinfold_recipes::{
-    Overlap, Schedule, Schedules, SubmitOptions, TaskId, TaskOptions, TaskQueue,
-};
+use pinfold_recipes::{Overlap, Schedule, Schedules, TaskId, TaskOptions, TaskQueue};
 use pinfold_server::embedded::Server;
-use xtask::build::release::{RELEASES, Release, run_cargo};
-use xtask::build::{cache, workspace};
+use tokio::runtime::Runtime;
+use xtask::build::node;
+use xtask::build::release::Programs;
+use xtask::step;
 
-use super::{Comparison, read};
-
-const SOURCE: &str = "dev/conformance/drivers/queue_process.rs";
 const ROOT: &str = "/shared";
 const VERSIONS: [&str; 2] = ["released", "current"];
 /// The number of terms. Under each master, each of the four workers is killed once.
@@ -34,58 +31,65 @@ const TASKS_PER_BATCH: usize = 40;
 const ROUND_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub(super) fn prepare() -> Result<Comparison> {
-    let current = workspace::binary("pinfold-queue-process")?;
-    Ok(Box::new(move |release| {
-        if release.commit == RELEASES[0] {
-            eprintln!("{} is not checked, because it has no schedules", release.commit);
-            return Ok(Vec::new());
+/// Runs every scenario, and adds those that fail to `failures`.
+pub(super) fn check(failures: &mut Vec<String>) -> Result<()> {
+    let programs = [Programs::released()?, Programs::current()?];
+    let [released, current] = &programs;
+    let (server, runtime) = (Server::start()?, Runtime::new()?);
+    let hosts = &server.address();
+    let mut record = |name: &str, outcome| step::record_result(name, outcome, failures);
+
+    let registration = announcements::registration(hosts, current);
+    record("a worker's registration", run_timed(&runtime, registration));
+    record("a master's name", run_timed(&runtime, announcements::master_name(hosts, current)));
+    for (language, tools) in [("rust", &[][..]), ("python", &["python3"]), ("node", node::TOOLS)] {
+        let name = format!("the greeting of a child in {language}");
+        if !step::skip_without(tools, &name) {
+            record(&name, announcements::greeting(released, current, language));
         }
-        let programs = [build(release)?, current.clone()];
-        let server = Server::start()?;
-        tokio::runtime::Runtime::new()?.block_on(async {
-            let hosts = server.address();
-            let timed = tokio::time::timeout(ROUND_TIMEOUT, cancellations::run(&hosts, &programs));
-            timed.await.context("the cancellations did not finish in time")??;
-            share_queue(hosts, programs).await
-        })?;
-        Ok(Vec::new())
-    }))
+    }
+
+    for (version, own, other) in [("released", released, current), ("current", current, released)] {
+        let root = format!("/{version}-master");
+        let outcome = run_timed(&runtime, workflows::run(hosts, &root, own, other));
+        record(&format!("a workflow under the {version} master"), outcome);
+
+        let root = format!("/{version}-supervisor");
+        let outcome = run_timed(&runtime, supervision::run(hosts, &root, own, other));
+        record(&format!("a compiled worker under the {version} supervisor"), outcome);
+    }
+
+    record("cancellations", run_timed(&runtime, cancellations::run(hosts, &programs)));
+    record("kills", runtime.block_on(share_queue(hosts, &programs)));
+    Ok(())
 }
 
-/// Returns the program compiled against the crates of `release`. It is built once and cached.
-fn build(release: &Release) -> Result<PathBuf> {
-    let source = read(&workspace::root().join(SOURCE))?;
-    let name = format!("queue-process-{}", release.commit);
-    let directory = cache::get_or_create(&name, &source, |directory| {
-        eprintln!("building the client of {}; this takes a few minutes", release.commit);
-        fs::create_dir_all(release.path("core/recipes/src/bin"))?;
-        fs::write(release.path("core/recipes/src/bin/process.rs"), &source)?;
-        let mut cargo = workspace::cargo(&["build", "-p", "pinfold-recipes", "--bin", "process"]);
-        let target = run_cargo(&release.path(""), cargo.arg("--no-default-features"))?;
-        fs::copy(target.join("release/process"), directory.join("process"))?;
-        Ok(())
-    })?;
-    Ok(directory.join("process"))
+fn run_timed(runtime: &Runtime, scenario: impl Future<Output = Result<()>>) -> Result<()> {
+    let timed = runtime.block_on(async { tokio::time::timeout(ROUND_TIMEOUT, scenario).await });
+    timed.map_err(|_| anyhow!("the scenario did not finish within {ROUND_TIMEOUT:?}"))?
 }
 
-/// A running master or worker, which is killed when the value is dropped.
+/// A running master, worker or supervisor, which is killed when the value is dropped.
 struct QueueProcess {
     command: Command,
     child: Child,
 }
 
 impl QueueProcess {
-    fn start(program: &Path, arguments: [&str; 4]) -> Result<QueueProcess> {
-        let mut command = Command::new(program);
+    fn start(programs: &Programs, arguments: [&str; 4]) -> Result<QueueProcess> {
+        let mut command = Command::new(&programs.queue_process);
         command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
+        QueueProcess::spawn(command)
+    }
+
+    fn spawn(mut command: Command) -> Result<QueueProcess> {
         let child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
         Ok(QueueProcess { command, child })
     }
 
     /// Runs an operator to its end, and returns what it has printed.
-    fn output(program: &Path, arguments: [&str; 4]) -> Result<String> {
-        let mut process = QueueProcess::start(program, arguments)?;
+    fn output(programs: &Programs, arguments: [&str; 4]) -> Result<String> {
+        let mut process = QueueProcess::start(programs, arguments)?;
         let output = std::io::read_to_string(process.child.stdout.take().context("no output")?)?;
         ensure!(process.child.wait()?.success(), "{:?} has failed", process.command);
         Ok(output)
@@ -120,8 +124,8 @@ struct SharedQueue {
     pairs: BTreeSet<(String, String)>,
 }
 
-async fn share_queue(hosts: String, programs: [PathBuf; 2]) -> Result<()> {
-    let client = Client::connect(Options::new(hosts.as_str())).await?;
+async fn share_queue(hosts: &str, programs: &[Programs; 2]) -> Result<()> {
+    let client = Client::connect(Options::new(hosts)).await?;
     let mut shared = SharedQueue {
         queue: TaskQueue::new(client.clone(), ROOT),
         schedules: Schedules::new(client, ROOT),
@@ -132,12 +136,16 @@ async fn share_queue(hosts: String, programs: [PathBuf; 2]) -> Result<()> {
     };
     let single = Schedule::every(200, "");
     shared.schedules.add_with_overlap("single", &single, Overlap::Skip).await?;
-    for (version, program) in VERSIONS.into_iter().zip(&programs) {
-        let master = QueueProcess::start(program, [&hosts, ROOT, "master", version])?;
+    for (version, program) in VERSIONS.into_iter().zip(programs) {
+        // No worker runs the tasks of this schedule.
+        let mut add = Command::new(&program.pinfold);
+        add.env("PINFOLD_HOSTS", hosts).args(["queue", "schedule", "add", ROOT, version, ""]);
+        step::output(add.args(["--every", "200ms", "--need", "absent"]))?;
+        let master = QueueProcess::start(program, [hosts, ROOT, "master", version])?;
         shared.masters.insert(version.to_owned(), master);
         for role in ["worker", "claimer"] {
             let id = format!("{version}-{role}");
-            shared.workers.push(QueueProcess::start(program, [&hosts, ROOT, role, &id])?);
+            shared.workers.push(QueueProcess::start(program, [hosts, ROOT, role, &id])?);
         }
     }
     for round in 0..ROUNDS {
@@ -203,16 +211,14 @@ impl SharedQueue {
         let indices = self.submitted.len()..self.submitted.len() + TASKS_PER_BATCH;
         let task = |index: usize| {
             let payload = format!("{index}{}", if index.is_multiple_of(5) { "!" } else { "" });
-            let options = SubmitOptions {
-                max_attempts: Some(10),
-                initial_backoff_ms: 50,
-                delay_ms: if index % 10 == 9 { 300 } else { 0 },
-                ..SubmitOptions::default()
-            };
+            let options = TaskOptions::new()
+                .max_attempts(10)
+                .initial_backoff(Duration::from_millis(50))
+                .delay(Duration::from_millis(if index % 10 == 9 { 300 } else { 0 }));
             (Bytes::from(payload), options)
         };
         let batch: Vec<_> = indices.clone().map(task).collect();
-        let tasks = self.queue.submit_batch(batch.clone()).await?;
+        let tasks = self.queue.submit_batch_with(batch.clone()).await?;
         self.submitted.extend(tasks.into_iter().zip(batch.into_iter().map(|(payload, _)| payload)));
         Ok(indices)
     }

@@ -25,12 +25,13 @@ use pinfold_testkit::process::SUPER_DIGEST;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
+use xtask::build::release::RELEASES;
 use xtask::build::{python, workspace};
 use xtask::files;
 use xtask::step;
 use xtask::test::parallel;
 
-use super::{Comparison, fixtures, read};
+use super::{fixtures, read};
 
 /// The credentials of the super user, who can read every znode.
 const SUPER_USER: &str = "super:admin";
@@ -79,20 +80,27 @@ struct Flows {
     results: BTreeMap<String, i64>,
 }
 
-pub(super) fn prepare() -> Result<Comparison> {
+/// Checks every archive of every release, and adds those that fail to `failures`.
+pub(super) fn check(failures: &mut Vec<String>) -> Result<()> {
     let (binary, python) = (workspace::server_binary()?, python::interpreter()?);
-    Ok(Box::new(move |release| {
-        let prefix = fixtures().join(&release.commit).to_string_lossy().into_owned();
-        let mut archives = files::below(&fixtures())?;
-        archives.retain(|file| file.to_string_lossy().starts_with(&prefix));
-        ensure!(!archives.is_empty(), "no data archive matches {prefix}-*");
-        // The archives are checked concurrently, because each check mostly waits.
-        let errors = parallel::map(archives.len(), &archives, |archive| {
-            let error = check_archive(&binary, &python, archive).err()?;
-            Some(format!("{}: {error:#}", archive.display()))
-        });
-        Ok(errors.into_iter().flatten().collect())
-    }))
+    let mut archives = Vec::new();
+    for commit in RELEASES {
+        let prefix = fixtures().join(commit).to_string_lossy().into_owned();
+        let mut own = files::below(&fixtures())?;
+        own.retain(|file| file.to_string_lossy().starts_with(&prefix));
+        ensure!(!own.is_empty(), "no data archive matches {prefix}-*");
+        archives.extend(own);
+    }
+
+    // The archives are checked concurrently, because each check mostly waits.
+    let outcomes = parallel::map(archives.len(), &archives, |archive| {
+        check_archive(&binary, &python, archive)
+    });
+    for (archive, outcome) in archives.iter().zip(outcomes) {
+        let name = archive.file_name().unwrap_or_default().to_string_lossy();
+        step::record_result(&name, outcome, failures);
+    }
+    Ok(())
 }
 
 fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {

@@ -39,17 +39,15 @@ pub(super) enum Linkage {
 }
 
 /// A C or C++ program that runs as a test.
-pub struct Test {
+pub(super) struct Test {
     source: PathBuf,
-    /// The directory for the compiled program.
-    output: PathBuf,
     linkage: Linkage,
     flags: &'static [&'static str],
 }
 
 impl Test {
     /// Returns the test's name, such as `recipes/locks.c`.
-    pub fn name(&self) -> String {
+    pub(super) fn name(&self) -> String {
         let dir = self.source.ancestors().nth(2).expect("the source is inside the repository");
         let name = self.source.strip_prefix(dir).unwrap_or(&self.source).display();
         format!("{name}{}", if self.linkage == Linkage::Static { " (static)" } else { "" })
@@ -57,8 +55,8 @@ impl Test {
 
     /// Compiles and runs the program. If the program is an example, its output must match its
     /// `expected.txt`.
-    pub fn run(&self, prefix: &Path) -> Result<()> {
-        let program = compile(prefix, &self.source, &self.output, self.linkage, self.flags)?;
+    pub(super) fn run(&self, prefix: &Path) -> Result<()> {
+        let program = compile(prefix, &self.source, self.linkage, self.flags)?;
         let mut program = Command::new(program);
         let expected = self.source.with_file_name("expected.txt");
         if expected.is_file() {
@@ -68,18 +66,18 @@ impl Test {
     }
 }
 
-/// Returns the C and C++ tests of the sources at `root`, which are compiled into `output`.
+/// Returns the C and C++ tests.
 ///
 /// These are the programs in `bindings/c/tests` and the C++ examples. The list also contains
 /// `hello.c` once for each kind of linkage.
-pub fn tests(root: &Path, output: &Path) -> Result<Vec<Test>> {
+pub(super) fn tests() -> Result<Vec<Test>> {
+    let root = workspace::root();
     let dir = root.join("bindings/c/tests");
     let examples = root.join("examples");
     let sanitizers = if has_sanitizers()? { SANITIZERS } else { &[] };
     let mut tests = Vec::new();
     let mut add = |dir: PathBuf, suffix, flags| {
-        let test =
-            |source| Test { source, output: output.to_owned(), linkage: Linkage::Shared, flags };
+        let test = |source| Test { source, linkage: Linkage::Shared, flags };
         files::list(&dir, suffix).map(|sources| tests.extend(sources.into_iter().map(test)))
     };
     for name in ["app", "callbacks", "recipes", "session"] {
@@ -104,7 +102,7 @@ pub fn tests(root: &Path, output: &Path) -> Result<Vec<Test>> {
     }
     for linkage in [Linkage::Shared, Linkage::Static] {
         let source = examples.join("01-hello/hello.c");
-        tests.push(Test { source, output: output.to_owned(), linkage, flags: &[] });
+        tests.push(Test { source, linkage, flags: &[] });
     }
     Ok(tests)
 }
@@ -125,24 +123,18 @@ pub(crate) fn sources_for_macos() -> Result<Vec<PathBuf>> {
 pub(super) fn soak(prefix: &Path) -> Result<()> {
     for name in ["resources.c", "cancelled.c"] {
         let source = Path::new("bindings/c/tests/process").join(name);
-        let program = compile(prefix, &source, &output_dir()?, Linkage::Shared, &[])?;
+        let program = compile(prefix, &source, Linkage::Shared, &[])?;
         step::run(Command::new(program).arg("long"))?;
     }
     Ok(())
 }
 
-/// Returns the directory for the compiled programs of the working tree.
-pub(super) fn output_dir() -> Result<PathBuf> {
-    Ok(workspace::debug_dir()?.join("c"))
-}
-
-/// Compiles `source` to a program in the directory `output` and returns the program's path.
+/// Compiles `source` and returns the program's path.
 ///
 /// Skips the compiler if the program is newer than the source, the headers and any static library.
 pub(super) fn compile(
     prefix: &Path,
     source: &Path,
-    output: &Path,
     linkage: Linkage,
     flags: &[&str],
 ) -> Result<PathBuf> {
@@ -150,7 +142,8 @@ pub(super) fn compile(
     let source = workspace::root().join(source);
     let name = source.strip_prefix(workspace::root()).unwrap_or(&source);
     let name = name.to_string_lossy().replace(['/', '.'], "-");
-    fs::create_dir_all(output)?;
+    let output = workspace::debug_dir()?.join("c");
+    fs::create_dir_all(&output)?;
     let suffix = if is_static { "-archive" } else { "" };
     let program = output.join(name + suffix + flags.first().unwrap_or(&""));
     let mut inputs = vec![source.clone()];

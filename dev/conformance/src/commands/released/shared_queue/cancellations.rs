@@ -4,14 +4,13 @@
 //! The released worker is a process. The current one belongs to an App in this process, whose
 //! handlers run until the check frees their slots.
 
-use std::path::PathBuf;
-
 use anyhow::{Context, Result, bail, ensure};
 use pinfold_client::{Client, Options};
 use pinfold_recipes::{
     AppHost, Assignment, Cause, HandlerOutcome, HostHandle, TaskId, TaskOptions, TaskQueue,
     TaskState, WorkerEvent,
 };
+use xtask::build::release::Programs;
 
 use super::{POLL_INTERVAL, QueueProcess, VERSIONS};
 
@@ -21,13 +20,13 @@ const CURRENT: usize = 1;
 
 struct Fleet<'a> {
     hosts: &'a str,
-    programs: &'a [PathBuf; 2],
+    programs: &'a [Programs; 2],
     queue: TaskQueue,
     /// The version and the process of the leading master.
     master: (usize, QueueProcess),
 }
 
-pub(super) async fn run(hosts: &str, programs: &[PathBuf; 2]) -> Result<()> {
+pub(super) async fn run(hosts: &str, programs: &[Programs; 2]) -> Result<()> {
     let start = |version: usize, role| {
         QueueProcess::start(&programs[version], [hosts, ROOT, role, VERSIONS[version]])
     };
@@ -64,6 +63,9 @@ impl Fleet<'_> {
             ensure!(cause == Some(Cause::Cancelled), "{task} has ended with {cause:?}");
         }
         expect_cancellation(host, &job).await?;
+        // A task that gave up its place now could overlap with the next one of its key.
+        let is_dead = self.queue.dead_tasks(&[]).await?.contains(&job.task);
+        ensure!(!is_dead, "the {} operator has not marked {}", VERSIONS[operator], job.task);
         self.fail_over().await?;
         host.free_slot(&job);
         self.wait_for_letter(&job.task).await?;
