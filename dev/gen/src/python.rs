@@ -45,15 +45,6 @@ const TIMEOUT_DOC: &str = "The maximum time to wait for the response, in seconds
                            time the call raises CallTimeoutError, and a write may still be \
                            applied. None waits for as long as the session is alive.";
 
-/// Record fields that are attributes but not tuple elements.
-///
-/// Released programs unpack these records, so the length of each tuple must not change.
-const EXTRA_ATTRIBUTES: &[(&str, &[&str])] = &[
-    ("dead_letter", &["name", "trace"]),
-    ("queue_metrics", &["done_bytes", "dead_bytes", "delayed"]),
-    ("task_status", &["waits_for"]),
-];
-
 pub(crate) fn outputs() -> Outputs {
     let package = Path::new(PACKAGE);
     let stub = |template: &str, reply: fn(&str) -> String| fill(template, reply);
@@ -97,7 +88,6 @@ fn vocabulary() -> String {
     let mut out = format!("\"\"\"{HEAD}\"\"\"\n\nfrom __future__ import annotations\n\n");
     out.push_str("from collections.abc import Iterable\nfrom enum import Enum, IntFlag\n");
     out.push_str("from typing import TYPE_CHECKING, Any, NamedTuple\n\n");
-    out.push_str("from ._extended import Extended\n");
     out.push_str("from .errors import Error\n\n");
     out.push_str("__all__ = [\n");
     for name in &names {
@@ -177,29 +167,15 @@ fn error(out: &mut String, entry: &ErrorCode, names: &mut Vec<String>) {
 
 fn record(out: &mut String, entry: &RecordType, names: &mut Vec<String>) {
     let name = pascal(entry.name);
-    let extra = EXTRA_ATTRIBUTES.iter().find(|(record, _)| *record == entry.name);
-    let is_extra = |field: &&FieldType| extra.is_some_and(|(_, all)| all.contains(&field.name));
-    let (attributes, first): (Vec<_>, Vec<_>) = entry.fields.iter().partition(is_extra);
     // The public `Stat` class is defined in the `stat.py` template.
     let is_stat = entry.name == "stat";
-    let is_plain_tuple = attributes.is_empty() && !is_stat;
-    let tuple_name = if is_plain_tuple { name.clone() } else { format!("_{name}") };
+    let tuple_name = if is_stat { format!("_{name}") } else { name.clone() };
     let _ = writeln!(out, "\n\nclass {tuple_name}(NamedTuple):\n    \"\"\"{}\"\"\"\n", entry.doc);
-    for field in first {
+    for field in entry.fields {
         record_field(out, field, entry.hides(field));
     }
     for (accessor, field) in entry.accessors() {
         accessors::property(out, accessor, field);
-    }
-    if !attributes.is_empty() {
-        let _ = writeln!(
-            out,
-            "\n\nclass {name}(Extended, {tuple_name}):\n    \"\"\"{}\"\"\"\n",
-            entry.doc
-        );
-        for field in attributes {
-            record_field(out, field, false);
-        }
     }
     if is_stat {
         out.push_str(include_str!("../../../python/templates/stat.py"));

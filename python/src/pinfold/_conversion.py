@@ -90,12 +90,12 @@ def queue_item(value: tuple[bytes, int, str] | None) -> QueueItem | None:
 
 def task_status(value: tuple[Any, ...] | None) -> TaskStatus | None:
     """Where a task is, if there is one."""
-    return None if value is None else TaskStatus.of(value)
+    return None if value is None else TaskStatus._make(value)
 
 
 def dead_letters(value: list[tuple[Any, ...]]) -> list[DeadLetter]:
     """Tasks that were given up."""
-    return [DeadLetter.of(one) for one in value]
+    return [DeadLetter._make(one) for one in value]
 
 
 def schedules(value: list[tuple[Any, ...]]) -> list[Schedule]:

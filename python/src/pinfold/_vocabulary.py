@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from enum import Enum, IntFlag
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ._extended import Extended
 from .errors import Error
 
 __all__ = [
@@ -981,7 +980,7 @@ class TaskResult(NamedTuple):
     """The result that the worker committed."""
 
 
-class _TaskStatus(NamedTuple):
+class TaskStatus(NamedTuple):
     """The state of a job and the outcome of its last attempt."""
 
     task: str
@@ -999,18 +998,13 @@ class _TaskStatus(NamedTuple):
     """The reason why the job became a dead letter or its previous attempt failed, one of ``failed``, ``vanished``, ``deadline``, ``cancelled`` or ``unreadable``. Empty if no attempt has failed."""
     reason: str
     """A human-readable description of the failure."""
+    waits_for: str
+    """The reason why a waiting job is unassigned: it is not due yet, the queue is paused, or no registered worker can process it. Empty if the job is only waiting for its turn. For an assigned job, this is empty once the worker has started it."""
 
     @property
     def state(self) -> str:
         """The state of the job, one of ``waiting``, ``assigned``, ``done`` or ``dead``."""
         return self.place
-
-
-class TaskStatus(Extended, _TaskStatus):
-    """The state of a job and the outcome of its last attempt."""
-
-    waits_for: str
-    """The reason why a waiting job is unassigned: it is not due yet, the queue is paused, or no registered worker can process it. Empty if the job is only waiting for its turn. For an assigned job, this is empty once the worker has started it."""
 
 
 class QueueCounts(NamedTuple):
@@ -1030,7 +1024,7 @@ class QueueCounts(NamedTuple):
     """The ID of the leading master, or null if there is no master."""
 
 
-class _QueueMetrics(NamedTuple):
+class QueueMetrics(NamedTuple):
     """The metrics of a task queue. Latencies cover the most recent jobs whose results are still kept, up to 1,000 jobs."""
 
     waiting: int
@@ -1067,11 +1061,6 @@ class _QueueMetrics(NamedTuple):
     """The 95th percentile of the processing time, in milliseconds."""
     worked_max_ms: int
     """The maximum processing time, in milliseconds."""
-
-
-class QueueMetrics(Extended, _QueueMetrics):
-    """The metrics of a task queue. Latencies cover the most recent jobs whose results are still kept, up to 1,000 jobs."""
-
     done_bytes: int
     """The estimated total size of the stored results, in bytes."""
     dead_bytes: int
@@ -1080,7 +1069,7 @@ class QueueMetrics(Extended, _QueueMetrics):
     """The number of waiting jobs that are not due yet. It is an estimate if more than 10,000 jobs or 16 MiB are waiting."""
 
 
-class _DeadLetter(NamedTuple):
+class DeadLetter(NamedTuple):
     """The record of a job that failed permanently or was cancelled."""
 
     task: str
@@ -1097,11 +1086,6 @@ class _DeadLetter(NamedTuple):
     """The time when the job became a dead letter, in milliseconds since the Unix epoch, or 0 if unknown."""
     payload: bytes
     """The payload that was submitted."""
-
-
-class DeadLetter(Extended, _DeadLetter):
-    """The record of a job that failed permanently or was cancelled."""
-
     name: str
     """The name of the job's handler, or empty if the job is unnamed."""
     trace: str

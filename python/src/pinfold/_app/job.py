@@ -332,7 +332,7 @@ class Job(Generic[R_co]):
         reply = await in_any_session(call, self._op("task_queue_status"))
         if reply is None:
             raise self._missing()
-        return TaskStatus.of(reply)
+        return TaskStatus._make(reply)
 
     async def _progress(self, call: TimedCall) -> JsonData:
         await self._check_task(call)

@@ -229,7 +229,7 @@ class TaskQueue:
     def metrics(self, timeout: float | None = None) -> Any:
         """Returns the queue's depth, oldest task age and latencies as :class:`QueueMetrics`."""
         op = Op.recipe("task_queue_metrics", self.root)
-        return self._client._submit(op, QueueMetrics.of, timeout=timeout)
+        return self._client._submit(op, QueueMetrics._make, timeout=timeout)
 
     def counts(self, timeout: float | None = None) -> Any:
         """Returns the number of tasks in each state as :class:`QueueCounts`."""
