@@ -59,7 +59,6 @@ export const {
   Server,
   SessionState,
   submit,
-  TaskFailedError,
   TaskQueue,
   TlsVerify,
   TreeCache,

@@ -25,7 +25,6 @@ export {
   type CancelOptions,
   Job,
   JobFailedError,
-  JobFailedError as TaskFailedError,
   type ResultOptions,
 } from "./app/job";
 export { JobFailure } from "./app/job-failure";

@@ -1374,7 +1374,7 @@ export interface QueueMetrics {
    * The number of waiting jobs that are not due yet. It is an estimate if more than 10,000 jobs or
    * 16 MiB are waiting.
    */
-  readonly delayed?: bigint;
+  readonly delayed: bigint;
   /**
    * Converts the record for `JSON.stringify`. IDs become strings, and times and counts become
    * numbers.

@@ -232,13 +232,12 @@ fn record(out: &mut String, entry: &RecordType) {
                 choices(field).unwrap_or_else(|| field_type(field.kind).to_owned())
             }
         };
-        let optional = if entry.is_optional(field) { "?" } else { "" };
-        let _ = writeln!(out, "  readonly {}{optional}: {kind};", camel(field.name));
+        let _ = writeln!(out, "  readonly {}: {kind};", camel(field.name));
     }
     for (accessor, field) in entry.accessors() {
         let kind = choices(field).unwrap_or_else(|| field_type(field.kind).to_owned());
         doc(out, "  ", &accessor.doc());
-        // A required property would break released programs that write the record as a literal.
+        // The property is absent from an event of any other kind.
         let _ = writeln!(out, "  readonly {}?: {kind};", camel(accessor.name));
     }
     let dates = DATES.iter().filter(|(record, _)| *record == entry.name);

@@ -20,7 +20,14 @@ type OtherKeys<Args extends unknown[]> = {
 export interface JobOptions<Args extends unknown[] = unknown[]>
   extends Omit<
       SubmitOptions,
-      "name" | "startToCloseMs" | "key" | OtherKey | "keepResultMs" | "after" | "onFailure"
+      | "name"
+      | "startToCloseMs"
+      | "notBeforeMs"
+      | "key"
+      | OtherKey
+      | "keepResultMs"
+      | "after"
+      | "onFailure"
     >,
     OtherKeys<Args> {
   /** The number of attempts before the job fails, or `Infinity` for no limit. Default: 3. */
@@ -35,6 +42,8 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
    * task's signal aborts. `pinfold work` also kills the process. Default: no limit.
    */
   readonly timeLimitMs?: number | undefined;
+  /** The earliest start, as a `Date` or in milliseconds since the Unix epoch. Default: none. */
+  readonly notBeforeMs?: SubmitOptions["notBeforeMs"] | Date;
   /**
    * An idempotency key. While a job of this task with the same key is unfinished, or its result or
    * dead letter is kept, `submit` returns that job. Default: none.
@@ -66,13 +75,6 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
 export interface CallOptions<Args extends unknown[] = unknown[]> extends JobOptions<Args> {
   /** Aborts `submit`, which then rejects with CANCELLED. The job may still have been created. */
   readonly signal?: AbortSignal | undefined;
-}
-
-/** {@link CallOptions} whose earliest start can also be a `Date`. */
-export interface DatedCallOptions<Args extends unknown[] = unknown[]>
-  extends Omit<CallOptions<Args>, "notBeforeMs"> {
-  /** The earliest start, as a `Date` or in milliseconds since the Unix epoch. Default: none. */
-  readonly notBeforeMs?: SubmitOptions["notBeforeMs"] | Date;
 }
 
 const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;

@@ -11,7 +11,7 @@ import type { Definition } from "./definition";
 import type { Hooks, SubmitListener } from "./hooks";
 import { checkOrigin, Job } from "./job";
 import { storeOnce } from "./once";
-import { type CallOptions, checkJobOptions, type DatedCallOptions } from "./options";
+import { type CallOptions, checkJobOptions } from "./options";
 import { checkClient, isInSynchronousTransaction, type SqlClient } from "./outbox/driver";
 import type { Outboxes } from "./outbox/outbox";
 import { encodeInputs, type Input } from "./output";
@@ -66,7 +66,7 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    */
   job(id: string): Job<Result>;
   /** Returns a copy of the task whose jobs use these options in place of the task's defaults. */
-  options(options: DatedCallOptions<Args>): RemoteTask<Args, Result>;
+  options(options: CallOptions<Args>): RemoteTask<Args, Result>;
 }
 
 /** A task whose handler is in this program. Calling it runs the handler directly, without a job. */
@@ -243,9 +243,7 @@ export function submitter<Args extends unknown[], Result>(
     },
     job,
     options(options) {
-      // The check converts a `Date`.
-      const given = options as CallOptions<never>;
-      const overrides = checkJobOptions(`${subject}: options`, given, SIGNAL);
+      const overrides = checkJobOptions(`${subject}: options`, options, SIGNAL);
       argument.signal(`${subject}: options.signal`, overrides.signal);
       const native = passOptions(`${subject}: options`, overrides, (...args) =>
         template.native.withOptions(...args),

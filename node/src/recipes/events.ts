@@ -52,10 +52,10 @@ export type EventOf<Kind extends RecipeEventKind> = {
           : Empty<RecipeEvent[Field]>
         : RecipeEvent[Field];
   } & {
-    // A required property would break released programs that write an event as a literal.
-    readonly [Name in AccessorOf<Kind>]?: Name extends AccessorOf<K>
-      ? NonNullable<RecipeEvent[Name]>
-      : never;
+    readonly [Name in AccessorOf<K>]: NonNullable<RecipeEvent[Name]>;
+  } & {
+    // An accessor of the other kinds can be read before `kind` is checked, and is then undefined.
+    readonly [Name in Exclude<AccessorOf<Kind>, AccessorOf<K>>]?: never;
   };
 }[Kind];
 

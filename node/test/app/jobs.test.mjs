@@ -7,9 +7,9 @@ import {
   currentTask,
   FatalError,
   GiveBackError,
+  JobFailedError,
   RetryError,
   Schedules,
-  TaskFailedError,
   TaskQueue,
 } from "../../index.mjs";
 import { connect, failing, hosts } from "../fixtures.mjs";
@@ -124,7 +124,7 @@ test("a failed job rejects with the handler's reason and stack", async (t) => {
   });
   await app.worker();
   const error = await run(explode.options(options), false).catch((thrown) => thrown);
-  assert.ok(error instanceof TaskFailedError);
+  assert.ok(error instanceof JobFailedError);
   assert.match(error.message, /^job t-\d+ \(explode\) failed in attempt 2: RangeError: too far$/);
   assert.deepEqual([error.codeName, error.cause], ["TASK_FAILED", "failed"]);
   assert.match(error.stack, /in the worker: RangeError: too far\n.*remoteFrame/);

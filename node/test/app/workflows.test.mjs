@@ -7,14 +7,7 @@ import * as search from "../../../examples/jobs/debounce.mjs";
 import * as billing from "../../../examples/jobs/failed-jobs.mjs";
 import * as crawler from "../../../examples/jobs/workflow.mjs";
 import { withApp, withEager, withRecording } from "../../dist/testing.js";
-import {
-  App,
-  currentTask,
-  JobFailedError,
-  JobFailure,
-  TaskFailedError,
-  TaskQueue,
-} from "../../index.mjs";
+import { App, currentTask, JobFailedError, JobFailure, TaskQueue } from "../../index.mjs";
 import { connect, failing, hosts } from "../fixtures.mjs";
 
 // The long form sets PINFOLD_FAN_OUTS=50, for 50 jobs with 200 parts each.
@@ -69,7 +62,6 @@ test(
   withApp(billing.app, async () => {
     const job = await billing.charge.submit(1);
     await assert.rejects(job.result(), { errorType: "GatewayError", constructor: JobFailedError });
-    assert.equal(JobFailedError, TaskFailedError);
     await eventually(async () => (await billing.app.jobs({ state: "done", task: "alert" }))[0]);
     billing.gateway.isUp = true;
     await billing.printFailures();

@@ -4,10 +4,10 @@ import {
   App,
   currentTask,
   type Job,
+  JobFailedError,
   JobFailure,
   RetryError,
   type Task,
-  TaskFailedError,
 } from "pinfold";
 import { withApp } from "pinfold/testing";
 
@@ -67,7 +67,7 @@ export async function accepted(error: unknown): Promise<unknown[]> {
   await log.submit({ any: "value" });
   await app.remote("untyped").submit(1, "two");
   const again: number = await app.job<number>(found.id).result();
-  const isLate = error instanceof TaskFailedError && error.cause === "deadline";
+  const isLate = error instanceof JobFailedError && error.cause === "deadline";
   return [sum, direct, width, again, isLate];
 }
 

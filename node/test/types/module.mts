@@ -84,7 +84,9 @@ export async function values(client: Client, at: string | undefined): Promise<vo
   }
   for await (const event of await new Group(client, "/g").watch()) {
     if (event.kind === "member_joined") event.attempt satisfies number;
-    if (event.kind === "member_updated") event.capacity satisfies number | undefined;
+    if (event.kind === "member_updated") event.capacity satisfies number;
+    // @ts-expect-error: an `initialized` event has no member.
+    event.member satisfies string;
   }
   const queue = new TaskQueue(client, "/app");
   const { to } = await queue.resultJson<{ to: string }>("t-1");

@@ -1,4 +1,4 @@
-//! Named accessors for the fields of released records.
+//! Named accessors for the fields of records.
 //!
 //! One event type serves all recipes, so the meaning of some fields depends on the event's kind. An
 //! accessor names one such meaning. It can also give a field a better name.
@@ -37,11 +37,6 @@ impl RecordType {
             let read = fields.iter().filter(|field| field.name == accessor.field);
             read.map(move |field| (accessor, field))
         })
-    }
-
-    /// Returns `true` if released programs can construct the record without the count `field`.
-    pub fn is_optional(&self, field: &FieldType) -> bool {
-        matches!((self.name, field.name), ("queue_metrics", "delayed"))
     }
 
     /// Returns `true` if an accessor replaces `field` in the reference.

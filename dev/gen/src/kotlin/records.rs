@@ -46,8 +46,7 @@ fn record_class(out: &mut String, record: &RecordType) {
         let kind = read(field).kind;
         let text = field.enumeration().map_or(field.doc, |entry| entry.doc);
         doc(out, "    ", &format!("{}{text}", if record.hides(field) { "@suppress " } else { "" }));
-        let default = if record.is_optional(field) { " = 0" } else { "" };
-        let _ = writeln!(out, "    {visibility} val {}: {kind}{default},", property(field));
+        let _ = writeln!(out, "    {visibility} val {}: {kind},", property(field));
     }
     let has_bytes = |field: &FieldType| matches!(field.kind, Kind::Bytes | Kind::NullableBytes);
     if is_internal || !record.fields.iter().any(has_bytes) {

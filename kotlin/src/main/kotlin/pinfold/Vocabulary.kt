@@ -1425,7 +1425,7 @@ public data class QueueMetrics(
      * The number of waiting jobs that are not due yet. It is an estimate if more than 10,000 jobs
      * or 16 MiB are waiting.
      */
-    public val delayed: Long = 0,
+    public val delayed: Long,
 )
 
 internal fun queueMetricsOf(value: Value): QueueMetrics {
