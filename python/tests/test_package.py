@@ -35,12 +35,12 @@ def test_executable_is_found_in_the_scripts_directory(
     assert pinfold.__main__.program() == tmp_path / "pinfold"
 
 
-def import_error(directory: Path, native_module: str | None) -> str:
+def import_error(directory: Path, native_module: str | None, content: bytes = b"text") -> str:
     """Imports a copy of the package with an invalid native module, and returns the error."""
     package = Path(pinfold.__file__).parent
     shutil.copytree(package, directory / "pinfold", ignore=shutil.ignore_patterns("*.so"))
     if native_module is not None:
-        (directory / "pinfold" / native_module).write_text("not a library")
+        (directory / "pinfold" / native_module).write_bytes(content)
     command = [sys.executable, "-c", "import pinfold"]
     done = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
     assert done.returncode == 1
@@ -69,3 +69,27 @@ def test_import_error_includes_the_error_of_the_dynamic_loader(tmp_path: Path) -
         ctypes.CDLL(str(tmp_path / "pinfold" / name))
     # macOS starts with the flags of the call, which differ.
     assert str(loading.value).rpartition(": ")[2] in message
+
+
+def library_that_needs(directory: Path, dependency: str) -> bytes:
+    """Compiles a shared library whose ``dependency`` is not installed."""
+    command = ["cc", "-shared", "-xc", "/dev/null", "-xnone", "-o"]
+    subprocess.run([*command, "needed.so", f"-Wl,-soname,{dependency}"], cwd=directory, check=True)
+    subprocess.run([*command, "a.so", "-Wl,--no-as-needed", "needed.so"], cwd=directory, check=True)
+    return (directory / "a.so").read_bytes()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs the dynamic loader of Linux")
+@pytest.mark.parametrize(
+    ("dependency", "advice"),
+    [
+        ("libabsent.so.1", "the system package that provides the shared library libabsent.so.1"),
+        ("ld-other.so.1", "the wheel for this interpreter and platform"),
+    ],
+)
+def test_import_error_says_what_to_install_for_a_missing_library(
+    tmp_path: Path, dependency: str, advice: str
+) -> None:
+    content = library_that_needs(tmp_path, dependency)
+    message = import_error(tmp_path, f"_native{EXTENSION_SUFFIXES[0]}", content)
+    assert f". Install {advice}" in message

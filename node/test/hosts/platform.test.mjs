@@ -1,7 +1,7 @@
 // Tests which native module the package picks, and its errors when it cannot load that module.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
@@ -96,6 +96,28 @@ test("the error for a damaged module has the message of the dynamic loader", (t)
   const message = load(t, ALPINE, files);
   assert.match(message, /cannot load the package @pinfold\/linux-x64-musl/);
   assert.match(message, cause);
+});
+
+/** Compiles a shared library whose `dependency` is not installed. */
+function libraryThatNeeds(t, dependency) {
+  const cwd = mkdtempSync(join(tmpdir(), "pinfold-library-"));
+  t.after(() => rmSync(cwd, { recursive: true }));
+  const options = ["-shared", "-xc", "/dev/null", "-xnone", "-o"];
+  execFileSync("cc", [...options, "needed.so", `-Wl,-soname,${dependency}`], { cwd });
+  execFileSync("cc", [...options, "a.so", "-Wl,--no-as-needed", "needed.so"], { cwd });
+  return readFileSync(join(cwd, "a.so"));
+}
+
+const LINUX_ONLY = { skip: process.platform !== "linux" };
+
+test("the error for a missing shared library says what to install", LINUX_ONLY, (t) => {
+  for (const [dependency, advice] of [
+    ["libabsent.so.1", /Install the system package that provides .* libabsent\.so\.1 CAUSE/],
+    ["ld-other.so.1", /Install the tarball for this platform/],
+  ]) {
+    const files = { "native/pinfold.linux-x64-musl.node": libraryThatNeeds(t, dependency) };
+    assert.match(load(t, ALPINE, files), advice);
+  }
 });
 
 test("a platform without a prebuilt package is told what to do", (t) => {

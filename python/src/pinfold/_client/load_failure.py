@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 import platform
+import re
 import sysconfig
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
+
+_MISSING_LIBRARY = re.compile(
+    r"(\S+): cannot open shared object file: No such file"  # glibc
+    r"|Error loading shared library (\S+): No such file"  # musl
+)
 
 
 def explain(error: ImportError) -> str:
@@ -14,8 +20,7 @@ def explain(error: ImportError) -> str:
     interpreter = f"{platform.python_implementation()} {platform.python_version()}{build}"
     return (
         f"pinfold cannot load its native module into {interpreter} on {sysconfig.get_platform()}: "
-        f"{_cause(error)}. Install the wheel for this interpreter and platform, or build the "
-        "package in a clone of the repository with `pip install ./python`"
+        f"{_cause(error)}. {_remedy(error)}"
     )
 
 
@@ -28,3 +33,15 @@ def _cause(error: ImportError) -> str:
     if not others:
         return f"{package} contains no native module"
     return f"{package} only contains {others}, not _native{EXTENSION_SUFFIXES[0]}"
+
+
+def _remedy(error: ImportError) -> str:
+    found = _MISSING_LIBRARY.search(str(error))
+    library = found and (found[1] or found[2])
+    # A module that needs the other C library was built for another platform.
+    if library and not library.startswith(("libc.", "ld-")):
+        return f"Install the system package that provides the shared library {library}"
+    return (
+        "Install the wheel for this interpreter and platform, or build the package in a clone of "
+        "the repository with `pip install ./python`"
+    )
