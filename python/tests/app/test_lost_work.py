@@ -53,7 +53,7 @@ def reports_left_work(name: str, is_lost: bool = True) -> bool:
     with spawn("waiting_tasks:app") as child:
         try:
             assert child.run(name)["type"] == "progress"
-            child.send(type="cancel", run=1, reason="stopped", kill_in_ms=1000, lost=is_lost)
+            child.cancel(1, "stopped", kill_in_ms=1000, lost=is_lost)
             requests = []
             while (frame := child.receive())["type"] == "retire":
                 requests.append(frame)

@@ -21,7 +21,8 @@ export function onUncaughtError(
   const listener = (error: unknown, origin: string): void => {
     const hasOnlyDomain = !hasOwnListener() && process.listenerCount("uncaughtException") > 1;
     if (hasOnlyDomain && origin === "unhandledRejection") {
-      // Earlier releases ignored such a rejection, so a failure would repeat jobs that succeed.
+      // Libraries load `node:domain` unasked. Their jobs can succeed despite such a rejection, and
+      // a failure would repeat them.
       console.error("pinfold: unhandled rejection:", error);
     } else {
       handle(error, hasOwnListener(), origin);

@@ -64,8 +64,8 @@ const CANCEL_MS = 1_000;
 /** @internal A request of the core's relay. */
 export interface Query {
   readonly request: string;
-  /** The time limit. A supervisor of an earlier release sends none. */
-  readonly limit_ms?: number;
+  /** The time after which the database must cancel the statement. */
+  readonly limit_ms: number;
 }
 
 type Tables = Readonly<Record<SqlDialect, NativeOutboxTable>>;
@@ -183,7 +183,7 @@ export class Database {
   }
 
   /** Answers a request of the relay. It never rejects. */
-  async answer({ request, limit_ms: limitMs = 0 }: Query): Promise<string> {
+  async answer({ request, limit_ms: limitMs }: Query): Promise<string> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     try {
       this.#survivePoolErrors();
@@ -191,10 +191,10 @@ export class Database {
       const abandoned = new Promise<never>((_, reject) => {
         const error = (): Error =>
           new Error(`the database has not answered within ${limitMs / 1000} seconds`);
-        if (limitMs > 0) timer = setTimeout(() => reject(error()), limitMs + CANCEL_MS).unref();
+        timer = setTimeout(() => reject(error()), limitMs + CANCEL_MS).unref();
       });
       const prelude = this.tables.postgresql.prelude(limitMs);
-      const client = isolated(this.#client, prelude, limitMs && limitMs + CANCEL_MS);
+      const client = isolated(this.#client, prelude, limitMs + CANCEL_MS);
       const answer = this.run((table) => unwrap(table.statement(request)), client);
       return await Promise.race([answer, abandoned]);
     } catch (error) {

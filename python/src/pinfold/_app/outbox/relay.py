@@ -98,5 +98,5 @@ class Answerer:
             except Empty:
                 link.close()
                 continue
-            answer = link.answer(query["request"], query.get("limit_ms", 0))
+            answer = link.answer(query["request"], query["limit_ms"])
             self._send({"type": "answer", "query": query["query"], "answer": answer})

@@ -37,9 +37,7 @@ class TimedLink:
             return to_error(f"cannot start the thread of the connection: {error}")
         thread.requests.put((request, limit_ms))
         with suppress(Empty):
-            return thread.answers.get(
-                timeout=limit_ms / 1000 + _CANCEL_SECONDS if limit_ms else None
-            )
+            return thread.answers.get(timeout=limit_ms / 1000 + _CANCEL_SECONDS)
         self.close(wait=False)
         return to_error(f"the database has not answered within {limit_ms / 1000:g} seconds")
 
