@@ -263,7 +263,8 @@ impl Run<'_> {
         let error = outcome.as_ref().err().map(Failure::text).unwrap_or_default();
         if let Err(failure) = outcome {
             // Do not reword this message up to the colon and its space. `first_error` in
-            // pinfold.hpp finds the item by that prefix, and is compiled into released programs.
+            // pinfold.hpp finds the item by that prefix, and programs keep their compiled copy of
+            // that header when the shared library is upgraded.
             let message = format!("the work for the item \"{item}\" failed: {}", failure.text());
             self.failure.get_or_init(|| Failure { message: c_string(&message), ..failure });
         }

@@ -171,7 +171,7 @@ static pinfold_status_t fail_after_a(void *user_data, const char *item, const pi
 static void first_error_stops_all_work(void)
 {
     EXPECT_STATUS(PINFOLD_ERR_NO_NODE, run("/failing", 2, fail_after_a));
-    /* Programs that were compiled with a released pinfold.hpp parse this prefix. */
+    /* pinfold.hpp parses this prefix. */
     const char *const prefix = "the work for the item \"a\" failed: ";
     EXPECT(strncmp(pinfold_last_message(), prefix, strlen(prefix)) == 0);
     EXPECT(strcmp(pinfold_last_path(), "/missing") == 0);

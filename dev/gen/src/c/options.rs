@@ -13,14 +13,14 @@ pub(super) fn outputs() -> Outputs {
     vec![(generated_path("options"), formatted(&source()))]
 }
 
-/// The members of `pinfold_client_options_t` in their released order, which differs from that of
-/// the API table. Any other option of the table follows them.
+/// The members of `pinfold_client_options_t` in the order that the ABI fixes, which differs from
+/// that of the API table. Any other option of the table follows them.
 const CLIENT_LAYOUT: &str = "hosts session_timeout_ms connect_timeout_ms in_flight_limit callbacks \
     read_only auth on_state tls_ca_file tls_cert_file tls_key_file tls_store_password \
     tls_server_name sasl_user sasl_password tls_verify reserved renew_session host_silence_ms \
     default_acl max_request_bytes unread_event_limit from_env";
 
-/// The number of submit options that were released without padding.
+/// The number of submit options that the ABI lays out without padding.
 const UNPADDED_SUBMIT_OPTIONS: usize = 17;
 
 /// A struct field whose default is zero or NULL.
@@ -124,16 +124,16 @@ fn source() -> String {
 }
 
 fn client_options(out: &mut String) {
-    let released: Vec<&str> = CLIENT_LAYOUT.split_whitespace().collect();
-    let added = API.options.iter().map(|arg| arg.name).filter(|name| !released.contains(name));
+    let fixed: Vec<&str> = CLIENT_LAYOUT.split_whitespace().collect();
+    let added = API.options.iter().map(|arg| arg.name).filter(|name| !fixed.contains(name));
     let mut fields = Fields::default();
-    for member in released.iter().copied().chain(added) {
+    for member in fixed.iter().copied().chain(added) {
         for ZeroField { name, kind, doc } in c_only_fields(member) {
             fields.zero(name, kind, doc);
         }
         let is_member = |arg: &&Arg| arg.name == member && arg.kind != Kind::AuthList;
         if let Some(arg) = API.options.iter().find(is_member) {
-            fields.option(arg, &client_note(arg), !released.contains(&member));
+            fields.option(arg, &client_note(arg), !fixed.contains(&member));
         }
     }
     fields.write(out, "client_options", "Options for creating a client.");

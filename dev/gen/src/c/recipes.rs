@@ -31,7 +31,8 @@ fn list() -> String {
     format!("//! Recipe operations, grouped by recipe.\n//!\n//! {GENERATED_NOTICE}\n\n{modules}")
 }
 
-/// The arguments that were added to an operation after its C function had been released.
+/// The arguments that only an operation's second C function takes. The ABI fixes the signature of
+/// its first function.
 const LATER_ARGUMENTS: &[&str] = &["trace", "grace_ms", "asked", "remove_when_empty"];
 
 /// The expression for the size limit of a buffer.
@@ -39,7 +40,7 @@ const LIMIT: &str = "SizeLimit::recipe(max_bytes)";
 
 /// Returns the arguments of `operation` that C and C++ offer.
 ///
-/// A released function cannot gain a parameter, so `max_results` needs an options struct first.
+/// The ABI fixes each function's signature, so `max_results` needs an options struct first.
 pub(super) fn arguments(operation: &Operation) -> &'static [Arg] {
     match operation.args {
         [leading @ .., last] if last.name == "max_results" => leading,

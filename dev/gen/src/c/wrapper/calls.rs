@@ -520,7 +520,7 @@ impl Signature {
             signature.add("Listener listener".to_owned(), default, "listener", doc);
             signature.passed.push("listener.give()".to_owned());
         }
-        // `remove_when_empty` follows the listener, which released programs pass by position.
+        // `remove_when_empty` follows the listener, so that a caller can pass only the listener.
         let is_last = |parameter: &Declared| parameter.text.starts_with("bool remove_when_empty");
         signature.parameters.sort_by_key(|parameter| (parameter.has_default, is_last(parameter)));
         signature
