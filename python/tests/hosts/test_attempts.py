@@ -215,3 +215,17 @@ def test_frequent_progress_is_coalesced(hosts: str, queue: pinfold.TaskQueue) ->
         before = client.create("/clock").stat.mzxid
         writes = int(queue.result(queue.submit(b""), timeout=60).result)
         assert writes < 2_500
+
+
+def test_frequent_progress_is_coalesced_on_a_slow_link(
+    pinfold_server: pinfold.Server, pinfold_client: pinfold.Client
+) -> None:
+    queue = pinfold.TaskQueue(pinfold_client, "/app")
+    task = queue.submit(b"")
+    with queue.claim("w") as claim:
+        # Each write then takes longer than the interval at which calls may wait for theirs.
+        pinfold_server.delay_link(60)
+        for row in range(100):
+            claim.progress(b"%d" % row)
+        pinfold_server.restore_link()
+        assert pinfold_client.get(f"/app/progress/{task}").stat.version < 50
