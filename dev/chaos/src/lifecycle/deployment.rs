@@ -25,7 +25,7 @@ const RUOK_TIMEOUT: Duration = Duration::from_secs(5);
 const CLIENTS: u32 = 8;
 /// A short tick speeds up the cases. Snapshots and checksum comparisons are frequent, so that some
 /// of them overlap with a change to the ensemble.
-const SETTINGS: &str = "tickTime=500\ninitLimit=10\nsyncLimit=5\n4lw.commands.whitelist=*\n\
+const SETTINGS: &str = "tickTime=500\ninitLimit=10\nsyncLimit=5\n4lw.commands.whitelist=*,hand\n\
                         snapCount=3000\npinfold.digestEvery=200\n";
 
 /// The contents of the zoo.cfg files of an ensemble.

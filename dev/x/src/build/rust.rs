@@ -55,11 +55,12 @@ fn compile_released(source: &Path) -> Result<PathBuf> {
     Ok(program)
 }
 
-/// Builds the product, and returns the arguments with which rustc finds the [`DEPENDENCIES`].
+/// Builds the [`DEPENDENCIES`] through one current example, and returns the arguments with which
+/// rustc finds them.
 fn library_arguments() -> Result<Vec<String>> {
     // The second run compiles nothing, but its JSON output contains the paths of the libraries.
-    let mut build = workspace::development("build", &["pinfold"]);
-    step::run(build.arg("--lib"))?;
+    let mut build = workspace::development("build", &["pinfold-examples"]);
+    step::run(build.args(["--bin", "hello"]))?;
     let messages = step::output(build.arg("--message-format=json"))?;
 
     let (mut libraries, mut search_paths) = (Vec::new(), BTreeSet::new());

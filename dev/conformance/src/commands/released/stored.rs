@@ -48,6 +48,10 @@ const FLOWS: &str = "/flow";
 /// The maximum time for checking one archive after its servers have started.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The number of archives that are checked at once. A check mostly waits for the archived sessions
+/// to expire, but dozens of servers would slow down the tests that run beside them.
+const CONCURRENT_ARCHIVES: usize = 8;
+
 /// Limits how many archives are being opened at once. A tree must be compared before its archived
 /// sessions expire, so that step must not compete with dozens of starting servers.
 static OPENING: Semaphore = Semaphore::const_new(3);
@@ -92,14 +96,13 @@ pub(super) fn check(failures: &mut Vec<String>) -> Result<()> {
         archives.extend(own);
     }
 
-    // The archives are checked concurrently, because each check mostly waits.
-    let outcomes = parallel::map(archives.len(), &archives, |archive| {
-        check_archive(&binary, &python, archive)
-    });
-    for (archive, outcome) in archives.iter().zip(outcomes) {
+    let check = |archive: &PathBuf| {
         let name = archive.file_name().unwrap_or_default().to_string_lossy();
-        step::record_result(&name, outcome, failures);
-    }
+        let mut failures = Vec::new();
+        step::record_result(&name, check_archive(&binary, &python, archive), &mut failures);
+        failures
+    };
+    failures.extend(parallel::map(CONCURRENT_ARCHIVES, &archives, check).concat());
     Ok(())
 }
 

@@ -22,7 +22,7 @@ pub(super) async fn run(
 ) -> Result<()> {
     let mut command = Command::new(&supervisor.pinfold);
     command.env("PINFOLD_HOSTS", hosts).args(["work", "--processes", "1", "--exec"]);
-    command.arg(&worker.queue_process).args([hosts, root, "app", "child"]);
+    command.arg(&worker.queue_process).args(["--", hosts, root, "app", "child"]);
     let mut work = QueueProcess::spawn(command)?;
 
     tokio::select! {
