@@ -15,7 +15,7 @@ pub(crate) mod request;
 mod request_memory;
 mod session_clock;
 mod session_names;
-pub mod watches;
+pub(crate) mod watches;
 
 pub(crate) use backlog::Backlog;
 pub(crate) use budget::Charge;

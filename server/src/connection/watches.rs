@@ -31,12 +31,12 @@ const WATCHER_BYTES: usize = 64;
 const ANY: u8 = STANDARD | PERSISTENT | RECURSIVE;
 
 /// The ID of the connection that owns a watch.
-pub type Watcher = u64;
+pub(crate) type Watcher = u64;
 
 /// An index of watches by path and by connection. A connection can have every kind of watch on the
 /// same path at once.
 #[derive(Debug, Default)]
-pub struct WatchTable {
+pub(crate) struct WatchTable {
     data: WatchIndex,
     child: WatchIndex,
     /// The limit on the memory of all watches in bytes (`pinfold.watchBytes`), or 0 for none.
@@ -44,7 +44,7 @@ pub struct WatchTable {
 }
 
 /// The connections to notify of an event, each with the data that it has asked for.
-pub type Notified = SmallVec<[(Watcher, Option<EventData>); 4]>;
+pub(crate) type Notified = SmallVec<[(Watcher, Option<EventData>); 4]>;
 
 #[derive(Debug, Default)]
 struct WatchIndex {
@@ -91,7 +91,7 @@ fn path_bytes(path: &str) -> usize {
 
 /// The kind of a one-shot watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OneShot {
+pub(crate) enum OneShot {
     /// A watch on a znode's data and existence.
     Data,
     /// A watch on a znode's list of children.
@@ -150,7 +150,7 @@ impl WatchTable {
     }
 
     /// Registers a one-shot watch.
-    pub fn arm(&mut self, kind: OneShot, path: &str, watcher: Watcher) {
+    pub(crate) fn arm(&mut self, kind: OneShot, path: &str, watcher: Watcher) {
         match kind {
             OneShot::Data => self.data.add(path, watcher, STANDARD),
             OneShot::Child => self.child.add(path, watcher, STANDARD),
@@ -212,7 +212,7 @@ impl WatchTable {
 
     /// Returns the connections to notify of `event`. This method also removes the one-shot watches
     /// that the event triggers.
-    pub fn trigger(&mut self, event: &TreeEvent) -> Notified {
+    pub(crate) fn trigger(&mut self, event: &TreeEvent) -> Notified {
         let mut notified = Notified::new();
         match event.kind {
             TreeEventKind::ChildrenChanged => self.child.fire(&event.path, &mut notified),
