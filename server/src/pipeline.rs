@@ -60,7 +60,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::environment::Fault;
 use crate::error::ServerError;
 use crate::log_store::DiskLog;
-use crate::message::{Capability, Frame, Message};
+use crate::message::{Frame, Message};
 use crate::peers::Transport;
 use crate::shared::Shared;
 use crate::statistics::RepeatedWarning;
@@ -311,12 +311,7 @@ impl Pipeline {
             }
             Frame::Forward(forward) => self.handle_forward(from, forward),
             Frame::ConnectedSessions(sessions) => {
-                self.sessions.record_report(&sessions, true, self.shared.clock.now_ms());
-                Ok(())
-            }
-            Frame::ActiveSessions { sessions, has_wide_counters } => {
-                self.members.record_capability(from, Capability::WideCounters, has_wide_counters);
-                self.sessions.record_report(&sessions, false, self.shared.clock.now_ms());
+                self.sessions.record_report(&sessions, self.shared.clock.now_ms());
                 Ok(())
             }
             Frame::SessionClients(clients) => {

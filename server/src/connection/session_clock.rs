@@ -133,14 +133,9 @@ impl SessionClock {
     }
 
     /// Records another server's report of the sessions that it may answer under its next lease.
-    ///
-    /// A server of an earlier release only reports the sessions that were active, so its reports
-    /// have `is_complete` unset. Such a server can serve a session for a whole timeout without
-    /// reporting it.
-    pub(crate) fn record_report(&self, sessions: &[i64], is_complete: bool, now_ms: i64) {
+    pub(crate) fn record_report(&self, sessions: &[i64], now_ms: i64) {
         for Tracked { activity, .. } in sessions.iter().filter_map(|id| self.sessions.get(id)) {
-            let unreported_ms = if is_complete { 0 } else { activity.timeout_ms.into() };
-            activity.touch(now_ms + self.lease_ms + unreported_ms);
+            activity.touch(now_ms + self.lease_ms);
         }
     }
 
@@ -193,19 +188,10 @@ mod tests {
     fn only_the_leader_expires_a_remote_session_one_lease_later() {
         let mut clock = SessionClock::new(200);
         clock.begin_remote(1, 400, 0);
-        clock.record_report(&[1, 9], true, 50);
+        clock.record_report(&[1, 9], 50);
         assert_eq!(clock.expire(true, 650), []);
         assert_eq!(clock.expire(false, 9000), []);
         assert_eq!(clock.expire(true, 651), [(1, None)]);
-    }
-
-    #[test]
-    fn session_of_an_earlier_release_may_be_answered_until_it_times_out() {
-        let mut clock = SessionClock::new(200);
-        clock.begin_remote(1, 400, 0);
-        clock.record_report(&[1], false, 50);
-        assert_eq!(clock.expire(true, 1050), []);
-        assert_eq!(clock.expire(true, 1051), [(1, None)]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The optional features that a server announces to its peers.
 //!
 //! A server lists its capabilities by name when it accepts a link, and the peer ignores the names
-//! that it does not know. To add a frame or a log entry that an earlier release would reject, add a
+//! that it does not know. To add a frame or a log entry that the last release would reject, add a
 //! capability, and use the feature only with peers that have announced it. Names never change.
 
 use std::collections::BTreeSet;
@@ -21,6 +21,7 @@ pub(crate) enum Capability {
     WideCounters,
 }
 
+// Read by 0.1.10: all four names. This release uses these features with every peer.
 const NAMES: [(Capability, &str); 4] = [
     (Capability::ConfiguredMembers, "configured-members"),
     (Capability::ConnectedSessions, "connected-sessions"),
@@ -29,7 +30,7 @@ const NAMES: [(Capability, &str); 4] = [
 ];
 
 /// The capabilities of one server.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Capabilities(BTreeSet<Capability>);
 
 impl Capabilities {
@@ -40,14 +41,6 @@ impl Capabilities {
 
     pub(crate) fn has(&self, capability: Capability) -> bool {
         self.0.contains(&capability)
-    }
-
-    pub(crate) fn set(&mut self, capability: Capability, is_present: bool) {
-        if is_present {
-            self.0.insert(capability);
-        } else {
-            self.0.remove(&capability);
-        }
     }
 
     /// Returns the names, separated by commas.

@@ -23,7 +23,7 @@ const HEADER_BYTES: usize = 8;
 
 const RAFT: u8 = 1;
 const FORWARD: u8 = 2;
-const ACTIVE_SESSIONS: u8 = 3;
+// Never reuse kind 3. It was a report of sessions that does not suffice for a lease.
 const SNAPSHOT_START: u8 = 4;
 const SNAPSHOT_BLOCK: u8 = 5;
 const SNAPSHOT_END: u8 = 6;
@@ -42,15 +42,6 @@ pub(crate) enum Frame {
     Forward(Forward),
     /// The IDs of all sessions that the sender may answer under its next lease.
     ConnectedSessions(Vec<i64>),
-    /// The report that is exchanged with releases up to 0.1.1 instead of
-    /// [`Frame::ConnectedSessions`].
-    ActiveSessions {
-        /// The IDs of at least those sessions that were active since the previous report.
-        sessions: Vec<i64>,
-        /// Whether the sender has [`Capability::WideCounters`](super::Capability::WideCounters).
-        /// 0.1.1 announces this with a final ID of 0, which no session has.
-        has_wide_counters: bool,
-    },
     /// The start of a snapshot transfer.
     SnapshotStart(SnapshotOffer),
     /// The next block of the snapshot being transferred.
@@ -124,15 +115,6 @@ impl Frame {
                     out.put_i64_le(*id);
                 }
             }
-            Frame::ActiveSessions { sessions, has_wide_counters } => {
-                out.put_u8(ACTIVE_SESSIONS);
-                for id in sessions {
-                    out.put_i64_le(*id);
-                }
-                if *has_wide_counters {
-                    out.put_i64_le(0);
-                }
-            }
             Frame::SnapshotStart(SnapshotOffer { index, term, note }) => {
                 out.put_u8(SNAPSHOT_START);
                 out.put_u64_le(*index);
@@ -189,9 +171,7 @@ impl Frame {
             }
             Frame::SnapshotStart(offer) => offer.note.len(),
             Frame::Forward(forward) => forward.entries.iter().map(|entry| entry.len() + 4).sum(),
-            Frame::ConnectedSessions(sessions) | Frame::ActiveSessions { sessions, .. } => {
-                sessions.len() * 8
-            }
+            Frame::ConnectedSessions(sessions) => sessions.len() * 8,
             Frame::SessionClients(clients) => {
                 clients.sessions.len() * session_clients::RECORD_BYTES
             }
@@ -244,11 +224,6 @@ impl Frame {
                 Ok(Frame::Forward(Forward { term, oldest, entries }))
             }
             CONNECTED_SESSIONS => session_ids(&body).map(Frame::ConnectedSessions),
-            ACTIVE_SESSIONS => {
-                let mut sessions = session_ids(&body)?;
-                let has_wide_counters = sessions.pop_if(|id| *id == 0).is_some();
-                Ok(Frame::ActiveSessions { sessions, has_wide_counters })
-            }
             SNAPSHOT_START => {
                 let index = body.try_get_u64_le().map_err(truncated)?;
                 let term = body.try_get_u64_le().map_err(truncated)?;
@@ -322,8 +297,6 @@ mod tests {
             Frame::Raft(Bytes::from_static(b"message")),
             Frame::Forward(Forward { term: 3, oldest: 9, entries }),
             Frame::ConnectedSessions(vec![1, -1]),
-            Frame::ActiveSessions { sessions: vec![1, -1], has_wide_counters: true },
-            Frame::ActiveSessions { sessions: Vec::new(), has_wide_counters: false },
             Frame::SnapshotStart(SnapshotOffer {
                 index: 7,
                 term: 2,
@@ -360,13 +333,6 @@ mod tests {
         }
         assert_eq!(decoded, frames());
         assert!(input.is_empty());
-    }
-
-    #[test]
-    fn earlier_release_announces_wide_counters_with_a_final_zero() {
-        let body = [&[ACTIVE_SESSIONS][..], &7_i64.to_le_bytes(), &[0; 8]].concat();
-        let expected = Frame::ActiveSessions { sessions: vec![7], has_wide_counters: true };
-        assert_eq!(Frame::body(body.into()), Ok(expected));
     }
 
     #[test]

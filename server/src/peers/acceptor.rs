@@ -185,7 +185,7 @@ async fn divert(
     from: NodeId,
     inbox: &UnboundedSender<Message>,
 ) -> std::io::Result<()> {
-    HelloResponse::Welcome(Capabilities::default()).send(&mut socket).await?;
+    HelloResponse::Welcome(Capabilities::all()).send(&mut socket).await?;
     let mut input = BytesMut::new();
     while socket.read_buf(&mut input).await? > 0 {
         while let Some(frame) = Frame::decode(&mut input).map_err(std::io::Error::other)? {

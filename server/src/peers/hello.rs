@@ -6,8 +6,7 @@
 //! ```
 //!
 //! The body holds the responder's capabilities in a welcome, and otherwise its cluster's initial
-//! members, if any. Releases up to 0.1.1 send a welcome without a body and ignore the body of
-//! ours. They use its number to announce [`Capability::ConfiguredMembers`].
+//! members, if any.
 
 use std::io;
 
@@ -16,13 +15,15 @@ use pinfold_replication::{Membership, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::log_store::ClusterInfo;
-use crate::message::{Capabilities, Capability};
+use crate::message::Capabilities;
 
 const MAGIC: &[u8; 8] = b"PINFPEER";
 const VERSION: u16 = 1;
 pub(crate) const HELLO: usize = 8 + 2 + 3 * 8 + 4;
 const RESPONSE_BYTES: usize = 8 + 2 + 1 + 8 + 4;
 const MAX_BODY_BYTES: usize = 1 << 16;
+/// The number in a welcome. Read by 0.1.10, which sends its configured members only if it is not 0.
+const WELCOME_NUMBER: u64 = 1;
 
 /// The bit that marks a request for consent to bootstrap.
 ///
@@ -126,10 +127,7 @@ impl HelloResponse {
         out.put_slice(MAGIC);
         out.put_u16_le(VERSION);
         let (kind, number, body) = match self {
-            HelloResponse::Welcome(capabilities) => {
-                let number = u64::from(capabilities.has(Capability::ConfiguredMembers));
-                (1, number, capabilities.encode())
-            }
+            HelloResponse::Welcome(capabilities) => (1, WELCOME_NUMBER, capabilities.encode()),
             HelloResponse::New { consents } => (2, u64::from(*consents), Bytes::new()),
             HelloResponse::Member(ClusterInfo { cluster, initial_members, joined_late }) => {
                 (if *joined_late { 3 } else { 5 }, *cluster, initial_members.encode())
@@ -167,11 +165,7 @@ impl HelloResponse {
         verify_checksum(&bytes)?;
         let body = &bytes[RESPONSE_BYTES..RESPONSE_BYTES + length];
         match kind {
-            1 => {
-                let mut capabilities = Capabilities::decode(body);
-                capabilities.set(Capability::ConfiguredMembers, number > 0);
-                Ok(HelloResponse::Welcome(capabilities))
-            }
+            1 => Ok(HelloResponse::Welcome(Capabilities::decode(body))),
             2 => Ok(HelloResponse::New { consents: number > 0 }),
             3 | 5 | 6 => {
                 let initial_members = Membership::decode(body)
@@ -251,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn welcome_names_the_capabilities_and_keeps_the_number_of_earlier_releases() {
+    async fn welcome_has_the_number_and_the_names_that_the_last_release_reads() {
         let mut sent = Vec::new();
         HelloResponse::Welcome(Capabilities::all()).send(&mut sent).await.unwrap();
         let names = "configured-members,connected-sessions,session-names,wide-counters";
@@ -259,16 +253,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn welcomes_of_earlier_and_later_releases_are_understood() {
-        for (number, body, expected) in [
-            (0, "", ""),
-            (1, "", "configured-members"),
-            (1, "configured-members,unknown,wide-counters", "configured-members,wide-counters"),
-        ] {
-            let response = HelloResponse::receive(&mut &welcome(number, body)[..]).await.unwrap();
-            let HelloResponse::Welcome(capabilities) = response else { panic!("{response:?}") };
-            assert_eq!(capabilities.encode(), expected.as_bytes());
-        }
+    async fn unknown_capabilities_are_skipped() {
+        let bytes = welcome(1, "configured-members,unknown,wide-counters");
+        let response = HelloResponse::receive(&mut &bytes[..]).await.unwrap();
+        let HelloResponse::Welcome(capabilities) = response else { panic!("{response:?}") };
+        assert_eq!(capabilities.encode(), "configured-members,wide-counters".as_bytes());
     }
 
     #[tokio::test]

@@ -10,7 +10,7 @@ use pinfold_system::internal::lock;
 use tokio::time::Instant;
 
 use crate::connection::SessionClients;
-use crate::message::{Capability, Frame, Submission};
+use crate::message::{Frame, Submission};
 use crate::pipeline::Pipeline;
 use crate::shared::CONSENSUS_TICK;
 
@@ -77,9 +77,6 @@ impl Pipeline {
     }
 
     fn send_session_names(&self, peer: NodeId, clients: &SessionClients) {
-        if !self.members.supports(peer, Capability::SessionNames) {
-            return;
-        }
         for sessions in clients.sessions.chunks(RECORDS_PER_FRAME) {
             let part = SessionClients { zxid: clients.zxid, sessions: sessions.to_vec() };
             self.transport.send_data(peer, Frame::SessionClients(part));

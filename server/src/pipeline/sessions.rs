@@ -17,9 +17,7 @@ use tokio::time::Instant;
 use crate::connection::{AttachedSession, Connection, LEASE, SessionClock, reply};
 use crate::environment::Fault;
 use crate::error::ServerError;
-use crate::message::{
-    Capability, Frame, Message, OperatorWrite, PendingHandshake, SessionCredentials,
-};
+use crate::message::{Frame, Message, OperatorWrite, PendingHandshake, SessionCredentials};
 use crate::pipeline::Pipeline;
 use crate::pipeline::propose::Route;
 use crate::pipeline::queue::Owner;
@@ -84,8 +82,8 @@ impl Sessions {
     }
 
     /// Records a follower's report of its sessions, as [`SessionClock::record_report`] describes.
-    pub(super) fn record_report(&self, sessions: &[i64], is_complete: bool, now_ms: i64) {
-        self.clock.record_report(sessions, is_complete, now_ms);
+    pub(super) fn record_report(&self, sessions: &[i64], now_ms: i64) {
+        self.clock.record_report(sessions, now_ms);
     }
 
     /// Closes the selected connections. Their clients are not at fault, so their timeouts restart.
@@ -396,9 +394,8 @@ impl Pipeline {
 
     /// Reports the sessions that this server may answer under its next lease.
     pub(super) fn report_sessions(&mut self, leader: NodeId) {
-        let is_complete = self.members.supports(leader, Capability::ConnectedSessions);
         let sync_time = self.consensus.store().sync_times().sustained(Instant::now());
-        if is_complete && self.shared.lease.is_lost() && sync_time > RENEWAL_INTERVAL {
+        if self.shared.lease.is_lost() && sync_time > RENEWAL_INTERVAL {
             // These connections may have closed many syncs ago, and their clients cannot return to
             // this server. Reporting them now would only restart the timeouts of dead clients.
             self.sessions.detached.clear();
@@ -409,13 +406,6 @@ impl Pipeline {
         let Sessions { attached, detached, clock, .. } = &mut self.sessions;
         let recent = attached.keys().copied().chain(detached.drain(..));
         let sessions = recent.filter(|id| clock.is_local(*id)).chain(opening.map(|(id, _)| id));
-        let sessions = sessions.collect();
-
-        let report = if is_complete {
-            Frame::ConnectedSessions(sessions)
-        } else {
-            Frame::ActiveSessions { sessions, has_wide_counters: true }
-        };
-        self.transport.send(leader, report);
+        self.transport.send(leader, Frame::ConnectedSessions(sessions.collect()));
     }
 }

@@ -70,16 +70,7 @@ impl Pipeline {
         let next = agreed_membership(&current, &lists).or_else(|| stays_alone.then(|| own.clone()));
         let Some(next) = next else { return Ok(()) };
 
-        // If a member has not sent its member list, it may be running an older release. Older
-        // releases cannot parse a `server.N` line with several addresses. We do not propose such a
-        // line until every member is reachable and has sent its list.
-        let is_new_form = next.members.values().any(|member| member.host.contains('|'));
-        if is_new_form && !current.members.keys().all(|id| lists.contains_key(id)) {
-            return Ok(());
-        }
-
-        // Submit the change as a normal `reconfig` from a super user. Every release can apply that
-        // kind of entry.
+        // Submit the change as a normal `reconfig` from a super user.
         let mut password = [0; 16];
         self.shared.environment.fill(&mut password)?;
         let id = self.new_session_id();
