@@ -12,7 +12,6 @@ use pinfold_replication::NodeId;
 use pinfold_state::{Applied, Body, Entry, Outcome, zookeeper};
 use queue_counters::QueueCounters;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use crate::connection::{AttachedSession, Connection, LEASE, SessionClock, reply};
 use crate::environment::Fault;
@@ -21,7 +20,6 @@ use crate::message::{Frame, Message, OperatorWrite, PendingHandshake, SessionCre
 use crate::pipeline::Pipeline;
 use crate::pipeline::propose::Route;
 use crate::pipeline::queue::Owner;
-use crate::pipeline::renewals::RENEWAL_INTERVAL;
 use crate::shared::Shared;
 use crate::statistics::ResponseInfo;
 
@@ -36,9 +34,6 @@ pub(super) struct Sessions {
     clock: SessionClock,
     /// The connection of each session that is attached to this server.
     attached: BTreeMap<i64, Arc<Connection>>,
-    /// The sessions whose connections have closed since the last report. A leader of an earlier
-    /// release must still learn of their last requests.
-    detached: Vec<i64>,
     next_id: i64,
     /// The time between expiry checks, in milliseconds.
     interval_ms: i64,
@@ -58,7 +53,6 @@ impl Sessions {
         let mut sessions = Sessions {
             clock: SessionClock::new(lease.as_millis() as i64),
             attached: BTreeMap::new(),
-            detached: Vec::new(),
             next_id,
             interval_ms: interval.as_millis() as i64,
             checked_ms: shared.clock.now_ms(),
@@ -104,7 +98,6 @@ impl Sessions {
         let id = connection.session_id();
         if self.attached.get(&id).is_some_and(|current| current.id == connection.id) {
             self.attached.remove(&id);
-            self.detached.push(id);
         }
     }
 }
@@ -333,7 +326,6 @@ impl Pipeline {
         }
         self.expire(now_ms);
         if self.proposals.is_leading() {
-            self.sessions.detached.clear();
             self.widen_queue_counters();
         }
     }
@@ -393,19 +385,12 @@ impl Pipeline {
     }
 
     /// Reports the sessions that this server may answer under its next lease.
-    pub(super) fn report_sessions(&mut self, leader: NodeId) {
-        let sync_time = self.consensus.store().sync_times().sustained(Instant::now());
-        if self.shared.lease.is_lost() && sync_time > RENEWAL_INTERVAL {
-            // These connections may have closed many syncs ago, and their clients cannot return to
-            // this server. Reporting them now would only restart the timeouts of dead clients.
-            self.sessions.detached.clear();
-        }
-
+    pub(super) fn report_sessions(&self, leader: NodeId) {
         // Include the pending handshakes, which may complete during the next lease.
         let opening = self.queue.handshakes().filter(|(_, handshake)| !handshake.done.is_closed());
-        let Sessions { attached, detached, clock, .. } = &mut self.sessions;
-        let recent = attached.keys().copied().chain(detached.drain(..));
-        let sessions = recent.filter(|id| clock.is_local(*id)).chain(opening.map(|(id, _)| id));
+        let Sessions { attached, clock, .. } = &self.sessions;
+        let connected = attached.keys().copied().filter(|id| clock.is_local(*id));
+        let sessions = connected.chain(opening.map(|(id, _)| id));
         self.transport.send(leader, Frame::ConnectedSessions(sessions.collect()));
     }
 }
