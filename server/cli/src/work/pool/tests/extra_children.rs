@@ -3,7 +3,7 @@
 use pinfold_recipes::{AttemptTerms, Cause, HANDOVER_TIMEOUT};
 use tokio::time::Instant;
 
-use super::{FEATURES, NOTHING, Scene, settings, terms};
+use super::{NOTHING, Scene, settings, terms};
 use crate::work::pool::sizing::{EXTRA_IDLE_TIME, MAX_LOADING};
 use crate::work::pool::{Pool, PoolSettings, Respawn};
 
@@ -166,7 +166,7 @@ fn large_pool_loads_in_stages() {
     let now = Instant::now();
     let mut pool = Pool::new(settings(200, 1), Respawn::first_start(), now);
     assert_eq!((pool.plan(now).len(), pool.plan(now).len()), (MAX_LOADING, 0));
-    pool.on_ready(1, "/app", vec![("sync".to_owned(), false)], FEATURES, now);
+    pool.on_ready(1, "/app", vec![("sync".to_owned(), false)], now);
     assert_eq!(pool.plan(now).len(), 1);
 }
 
