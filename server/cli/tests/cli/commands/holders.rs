@@ -240,7 +240,7 @@ async fn partitioner_reports_only_what_its_digests_prove() {
     member("a", "{\"capacity\":1,\"items_digest\":\"00\",\"even\":true}\n").await;
     create(&client, "/shards/claims/x", "a\n", CreateMode::Ephemeral).await;
     assert_eq!(facts(), json!([false, false, null]));
-    // 0.1.5 stores no digest, which also turns the even division off.
+    // A member without a digest, as in a plain group, also turns the even division off.
     member("b", "{\"capacity\":0}\n").await;
     assert_eq!(facts(), json!([null, false, "a"]));
     member("c", "{\"capacity\":0,\"items_digest\":\"11\"}\n").await;

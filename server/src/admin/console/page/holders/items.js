@@ -99,10 +99,7 @@ function explain({ lists_differ: listsDiffer, all_owned: allOwned, moving }) {
   if (moving > 0) {
     return "A moving item stays with its owner until the owner's work on it has returned.";
   }
-  if (allOwned === null) {
-    return "A member runs Pinfold 0.1.5 or earlier, so it is unknown whether all items are owned.";
-  }
-  return !allOwned && "Some items have no owner. Only the members know their names.";
+  return allOwned === false && "Some items have no owner. Only the members know their names.";
 }
 
 export function Partitioner({ recipe, now }) {
