@@ -18,11 +18,7 @@ impl Config {
             (Some(_), _) if !self.data_dir.as_os_str().is_empty() => return Ok(()),
             (Some(place), _) => (place, "its value is empty"),
             (None, Some(place)) => (place, "setting names are case-sensitive"),
-            (None, None) => (
-                &**file,
-                "set it to the data directory, or pass --data-dir; earlier releases defaulted to \
-                 ./pinfold-data",
-            ),
+            (None, None) => (&**file, "set it to the data directory, or pass --data-dir"),
         };
         Err(unset(place, KEY, reason))
     }

@@ -68,15 +68,12 @@ struct RunArgs {
     #[arg(long, value_name = "NUMBER")]
     permits: Option<u32>,
     /// Fails immediately if another client holds the lock, like `--wait 0`.
-    #[arg(long, conflicts_with_all = ["wait", "wait_ms"])]
+    #[arg(long, conflicts_with = "wait")]
     no_wait: bool,
     /// Fails if the lock is still held after this duration, such as 500ms, 5s or 1h30m [default: no
     /// limit].
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     wait: Option<Duration>,
-    /// Sets --wait in milliseconds.
-    #[arg(long, value_name = "MS", hide = true, conflicts_with = "wait")]
-    wait_ms: Option<u64>,
     /// Sets the exit status for a lock that is held by another client. Use this if CMD can also
     /// exit with 124.
     #[arg(long, value_name = "STATUS", default_value_t = 124)]
@@ -265,11 +262,7 @@ impl AnyLock {
 async fn acquire(arguments: &RunArgs, path: &str, client: &Client) -> Result<Hold, Failure> {
     let any_lock = AnyLock::new(arguments, path, client);
     let mut acquired = pin!(any_lock.acquire(identity(&arguments.data)));
-    let limit = if arguments.no_wait {
-        Some(Duration::ZERO)
-    } else {
-        arguments.wait.or(arguments.wait_ms.map(Duration::from_millis))
-    };
+    let limit = if arguments.no_wait { Some(Duration::ZERO) } else { arguments.wait };
     let Some(mut limit) = limit else { return Ok(acquired.await?) };
     loop {
         if let Ok(acquired) = timeout(limit, &mut acquired).await {

@@ -187,8 +187,6 @@ pub(crate) struct Submit {
     /// revoked and the attempt fails. 0 means no limit. `queue work` never reports progress.
     #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
     heartbeat: Duration,
-    #[command(flatten)]
-    milliseconds: MillisecondOptions,
     /// Sets an idempotency key. If the queue still has a record of a job with this key, that job
     /// is returned and no new job is submitted. With --json, the field `existed` reports that.
     /// All tasks share these keys. To use the key that an App gives a job, pass TASK:KEY.
@@ -220,23 +218,6 @@ pub(crate) struct Submit {
     json: bool,
     #[command(flatten)]
     session: QueueSession,
-}
-
-/// Hidden variants of the duration options that take milliseconds, kept for compatibility.
-#[derive(Debug, Args)]
-struct MillisecondOptions {
-    #[arg(long, hide = true, conflicts_with = "delay")]
-    delay_ms: Option<u64>,
-    #[arg(long, hide = true, conflicts_with = "initial_backoff")]
-    initial_backoff_ms: Option<u64>,
-    #[arg(long, hide = true, conflicts_with = "max_backoff")]
-    max_backoff_ms: Option<u64>,
-    #[arg(long, hide = true, conflicts_with = "schedule_to_start")]
-    schedule_to_start_ms: Option<u64>,
-    #[arg(long, hide = true, conflicts_with = "start_to_close")]
-    start_to_close_ms: Option<u64>,
-    #[arg(long, hide = true, conflicts_with = "heartbeat")]
-    heartbeat_ms: Option<u64>,
 }
 
 /// Arguments of `queue ls`.
@@ -395,20 +376,18 @@ fn id_line(task: &TaskId, json: bool) -> String {
 
 impl Submit {
     fn options(&self) -> TaskOptions {
-        let time = |ms: Option<u64>, time: Duration| ms.map_or(time, Duration::from_millis);
-        let legacy = &self.milliseconds;
         let mut options = TaskOptions::new()
-            .initial_backoff(time(legacy.initial_backoff_ms, self.initial_backoff))
+            .initial_backoff(self.initial_backoff)
             .backoff_factor(self.backoff_factor)
-            .max_backoff(time(legacy.max_backoff_ms, self.max_backoff))
-            .delay(time(legacy.delay_ms, self.delay))
+            .max_backoff(self.max_backoff)
+            .delay(self.delay)
             .priority(self.priority)
             .fairness_key(self.fairness_key.as_deref().unwrap_or_default())
             .needs(&self.needs)
             .after(&self.after)
-            .schedule_to_start(time(legacy.schedule_to_start_ms, self.schedule_to_start))
-            .start_to_close(time(legacy.start_to_close_ms, self.start_to_close))
-            .heartbeat(time(legacy.heartbeat_ms, self.heartbeat))
+            .schedule_to_start(self.schedule_to_start)
+            .start_to_close(self.start_to_close)
+            .heartbeat(self.heartbeat)
             .max_waiting(self.max_waiting)
             .metadata(self.metadata.entries())
             .limit(self.limit.limit());

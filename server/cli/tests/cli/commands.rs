@@ -137,7 +137,7 @@ fn lock_is_held_while_the_program_runs() {
     assert_eq!(holder.line(), "in");
     for args in [
         &["lock", "/lock", "--no-wait", "--", "true"][..],
-        &["lock", "/lock", "--wait-ms", "1", "--", "true"],
+        &["lock", "/lock", "--wait", "1ms", "--", "true"],
         &["lock", "/lock", "--read", "--no-wait", "--", "true"],
     ] {
         let timed_out = run(&server, args);
@@ -187,7 +187,7 @@ fn descendants_exit_before_the_lock_is_released() {
     assert_eq!(holder.line(), "on");
     holder.signal("-TERM");
     assert_eq!(holder.line(), "stops");
-    let timed_out = run(&server, &["lock", "/lock", "--wait-ms", "300", "--", "true"]);
+    let timed_out = run(&server, &["lock", "/lock", "--wait", "300ms", "--", "true"]);
     assert_eq!(timed_out.status.code(), Some(124), "{timed_out:?}");
     std::fs::write(gate, "").unwrap();
     assert_eq!(holder.rest(), "stopped\n");
@@ -205,7 +205,7 @@ fn descendants_exit_before_the_lock_is_released() {
 fn partitioned_holder_stops_before_the_next_one_starts() {
     let server = server();
     let pairs = [&["lock", "/lock"][..], &["elect", "/election", "--once"]].map(|args| {
-        let args = [args, &["--session-timeout-ms", "6000", "--", "sh", "-c"]].concat();
+        let args = [args, &["--session-timeout", "6s", "--", "sh", "-c"]].concat();
         let relay = Relay::to(&server.address()).unwrap();
         let mut command = pinfold(&server, &[&args[..], &["echo $$; exec sleep 1000"]].concat());
         command.env("PINFOLD_HOSTS", relay.address());
@@ -236,8 +236,7 @@ fn killing_the_leader_kills_its_program_and_elects_the_next() {
     let server = server();
     let elect = |name: &str| {
         let script = format!("echo {name} $PINFOLD_TOKEN; exec sleep 1000");
-        let args =
-            ["elect", "/election", "--session-timeout-ms", "4000", "--", "sh", "-c", &script];
+        let args = ["elect", "/election", "--session-timeout", "4s", "--", "sh", "-c", &script];
         Running::start(pinfold(&server, &args))
     };
     let mut first = elect("first");
@@ -391,7 +390,7 @@ fn queue_can_be_paused_cancelled_replayed_and_drained() {
 
     let work = ["queue", "work", "/q", "--id", "w", "--able", "echo", "--", "sh"];
     let mut worker = Running::start(pinfold(&server, &work));
-    assert_eq!(queue(&["drain", "/q", "--wait-ms", "100"]).status.code(), Some(124));
+    assert_eq!(queue(&["drain", "/q", "--wait", "100ms"]).status.code(), Some(124));
     assert_eq!(queue(&["resume", "/q"]).status.code(), Some(0));
     while json(&["ls", "/q", "--json"])["assigned"] != 1 {}
     // Cancelling stops the running program, and the worker continues with the next task.
@@ -454,7 +453,7 @@ fn worker_survives_an_outage_longer_than_its_session() {
         builder.tick_time_ms(100).start().unwrap()
     };
     let server = start("127.0.0.1:0");
-    let work = ["queue", "work", "/q", "--session-timeout-ms", "1000", "--", "cat"];
+    let work = ["queue", "work", "/q", "--session-timeout", "1s", "--", "cat"];
     let mut workers = [(); 2].map(|()| {
         let mut command = pinfold(&server, &work);
         command.env("PINFOLD_LOG", "pinfold=debug").stderr(Stdio::piped());
@@ -526,18 +525,19 @@ fn master_enforces_task_deadlines() {
         Master::start(&client, "/q", MasterOptions::new("m")).await.unwrap()
     });
     let failure_reason = |deadline: &str| {
-        let args = ["queue", "submit", "/q", "p", "--max-attempts", "1", "--wait", deadline, "50"];
+        let args =
+            ["queue", "submit", "/q", "p", "--max-attempts", "1", "--wait", deadline, "50ms"];
         let result = run(&server, &args);
         assert_eq!(result.status.code(), Some(1), "{result:?}");
         text(&result.stderr).to_owned()
     };
-    let output = failure_reason("--schedule-to-start-ms");
+    let output = failure_reason("--schedule-to-start");
     assert!(output.contains("50 ms"), "{output}");
     let work = ["queue", "work", "/q", "--", "sleep", "1000"];
     let _worker = Running::start(pinfold(&server, &work));
-    let output = failure_reason("--start-to-close-ms");
+    let output = failure_reason("--start-to-close");
     assert!(output.contains("not done within 50 ms"), "{output}");
-    let output = failure_reason("--heartbeat-ms");
+    let output = failure_reason("--heartbeat");
     assert!(output.contains("no sign of progress for 50 ms"), "{output}");
 }
 

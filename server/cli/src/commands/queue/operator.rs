@@ -52,9 +52,6 @@ pub(crate) struct Drain {
     /// Exits with status 124 after this duration, such as 500ms, 5s or 1h30m [default: no limit].
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     wait: Option<Duration>,
-    /// Sets --wait in milliseconds.
-    #[arg(long, value_name = "MS", hide = true, conflicts_with = "wait")]
-    wait_ms: Option<u64>,
     /// Pauses this worker and waits until it has no jobs or has left the queue [default: the whole
     /// queue].
     #[arg(long, value_name = "ID")]
@@ -165,7 +162,7 @@ pub(crate) async fn set_paused(arguments: &PauseArgs, paused: bool) -> Result<u8
 }
 
 pub(crate) async fn drain(arguments: &Drain) -> Result<u8, Failure> {
-    let limit = arguments.wait.or(arguments.wait_ms.map(Duration::from_millis));
+    let limit = arguments.wait;
     let work = async |queue: TaskQueue| {
         let drained = async {
             match &arguments.worker {

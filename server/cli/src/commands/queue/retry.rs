@@ -19,7 +19,7 @@ pub(crate) struct Retry {
     #[arg(conflicts_with_all = ["names", "error_types"], value_name = "JOBS")]
     tasks: Vec<String>,
     /// Selects all dead letters except the cancelled ones, which is the default.
-    #[arg(long, alias = "all-dead", conflicts_with = "tasks")]
+    #[arg(long, conflicts_with = "tasks")]
     all: bool,
     /// Selects the dead letters with one of these causes: failed, vanished, deadline, cancelled or
     /// unreadable. Separate several causes with commas.

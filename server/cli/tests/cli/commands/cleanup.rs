@@ -25,7 +25,7 @@ fn killing_pinfold_kills_all_descendants_before_the_next_holder_starts() {
     for (index, signal) in ["-KILL", "-USR1"].into_iter().enumerate() {
         for command in ["lock", "elect"] {
             let path = format!("/{command}-{index}");
-            let args = [command, &path, "--session-timeout-ms", "4000", "--", "sh", "-c"];
+            let args = [command, &path, "--session-timeout", "4s", "--", "sh", "-c"];
             let script = format!("{SPAWN_SLEEPERS}; wait");
             let mut first = Running::start(pinfold(&server, &[&args[..], &[&script]].concat()));
             let ids = first.line();
@@ -76,7 +76,7 @@ fn daemon_survives_a_normal_program_exit() {
 #[test]
 fn guard_kills_the_program_of_a_suspended_pinfold() {
     let server = server();
-    let args = ["lock", "/lock", "--session-timeout-ms", "4000", "--", "sh", "-c"];
+    let args = ["lock", "/lock", "--session-timeout", "4s", "--", "sh", "-c"];
     let script = format!("{SPAWN_SLEEPERS}; wait");
     let mut first = Running::start(pinfold(&server, &[&args[..], &[&script]].concat()));
     let ids = first.line();

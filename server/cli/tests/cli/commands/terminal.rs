@@ -149,7 +149,7 @@ fn stopped_program_keeps_its_lock() {
     let signal =
         |name: &str| Command::new("kill").args([name, pid.as_str()]).status().unwrap().success();
     assert!(signal("-STOP"));
-    let timed_out = run(&server, &["lock", "/lock", "--wait-ms", "300", "--", "true"]);
+    let timed_out = run(&server, &["lock", "/lock", "--wait", "300ms", "--", "true"]);
     assert_eq!(timed_out.status.code(), Some(124), "{timed_out:?}");
     assert!(signal("-KILL"));
     let (status, before) = pty.read_until("next");

@@ -15,9 +15,8 @@ use crate::commands::{Running, pinfold, run, server, text};
 fn free_lock_is_acquired_with_any_timeout() {
     let server = server();
     let limits = [
-        &["--wait-ms", "0"][..],
-        &["--wait-ms", "50"],
-        &["--wait", "0"],
+        &["--wait", "0"][..],
+        &["--wait", "50ms"],
         &["--wait", "1ms"],
         &["--wait", "1h30m"],
         &["--no-wait"],
