@@ -120,7 +120,7 @@ export function jobTests() {
     assert.equal(await region("Metadata").locator("dd").innerText(), HOSTILE);
     assert.ok(await button(`Retry ${id(DONE)}`).isDisabled(), "actions need a login");
     await checkAndCapture("job-failed");
-    await open(`board/large?task=${id(TOTAL + 5)}`);
+    await open(`board/large?job=${id(TOTAL + 5)}`);
     await waitForText("does not exist");
   });
 
@@ -219,8 +219,8 @@ export function jobTests() {
     await checkAndCapture("overview");
   });
 
-  test("all failed jobs of one task are retried from a released bookmark", async () => {
-    await open("board/large?tab=dead&function=resize");
+  test("all failed jobs of one task are retried from a bookmark", async () => {
+    await open("board/large?tab=failed&task=resize");
     await logIn();
     const numbers = Array.from({ length: DEAD }, (_, at) => DONE + at);
     const retried = numbers.filter((number) => number % 3 === 0).length;
@@ -288,13 +288,13 @@ export function jobTests() {
   });
 
   test("a failed job is retried from its page, and a result is deleted", async () => {
-    await open(`board/shop?task=${declined}`);
+    await open(`board/shop?job=${declined}`);
     await logIn();
     await region("Attempts").getByText("2 of 2").waitFor();
     await button(`Retry ${declined}`).click();
     await page.getByRole("status").getByRole("link").click();
     await region("Failure").getByText("card declined").waitFor();
-    await open(`board/shop?task=${paid}`);
+    await open(`board/shop?job=${paid}`);
     await confirm(`Delete ${paid}`);
     await waitForText(`${paid} was deleted.`);
     await open("board/shop");

@@ -62,7 +62,7 @@ export function teamTests() {
     assert.doesNotMatch(await page.innerText("body"), /team-search|team-shared/);
     assert.doesNotMatch(await page.getByLabel("Views").innerText(), /Sessions|Servers|Last hour/);
     await checkAndCapture("team-queues");
-    await open(`board/team-mail?task=${failed}`);
+    await open(`board/team-mail?job=${failed}`);
     await waitForText(`reason ${HOSTILE}`);
     await waitForText("The ACLs do not allow you");
     assert.equal(await page.locator("main button.danger:enabled").count(), 0);

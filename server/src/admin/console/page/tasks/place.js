@@ -9,24 +9,6 @@ export const SCOPES = { "": "Anywhere", key: "Exact key", arguments: "Arguments"
 
 const FILTER_PARAMETERS = ["task", "error", "message", "search", "in"];
 
-/** Translates the parameters in a bookmark of an earlier release. */
-export function withCurrentNames(original) {
-  const query = new URLSearchParams(original);
-  const tab = query.has("delayed") ? "delayed" : query.get("tab");
-  if (tab) {
-    query.set("tab", tab === "assigned" ? "running" : tab === "dead" ? "failed" : tab);
-  } else if (query.has("task")) {
-    query.set("job", query.get("task"));
-  }
-  if (query.has("function")) {
-    query.set("task", query.get("function"));
-    query.set("tab", query.get("tab") ?? "waiting");
-  }
-  query.delete("function");
-  query.delete("delayed");
-  return query;
-}
-
 /** Returns the parameters that select jobs, except for the state. */
 export const filterOf = ({ query }) =>
   Object.fromEntries(

@@ -10,7 +10,7 @@ import { BulkDialog } from "./bulk.js";
 import { counter, loadNotDone } from "./counts.js";
 import { Failures, failureRows } from "./failures.js";
 import { Job } from "./job.js";
-import { Pager, pageStart, queueLink, withCurrentNames } from "./place.js";
+import { Pager, pageStart, queueLink } from "./place.js";
 import { Queue, queueStatus } from "./queue.js";
 import { STATES } from "./words.js";
 import { Workflow, WorkflowSearch } from "./workflow.js";
@@ -91,8 +91,7 @@ function QueueList({ at, handlers }) {
 /** The pages that show one job, by the parameter that holds its ID. */
 const JOB_PAGES = { job: Job, workflow: Workflow, workflow_of: WorkflowSearch };
 
-export function Jobs({ path, query: original }) {
-  const query = withCurrentNames(original);
+export function Jobs({ path, query }) {
   // The dialog and the report live here, because an action can remove the row that started it.
   const [result, onResult] = useState(null);
   const [bulk, onBulk] = useState(null);
