@@ -74,7 +74,6 @@ const NO_KEY: &str = "the store has no private key";
 
 impl StoreError {
     /// Returns `true` if [`identity`] has failed because the store has only certificates.
-    #[doc(hidden)]
     pub fn is_missing_key(&self) -> bool {
         self.0 == NO_KEY
     }

@@ -22,7 +22,6 @@ pub mod error;
 pub mod event;
 mod event_data;
 pub mod frame;
-#[doc(hidden)]
 pub mod internal;
 pub mod jute;
 #[cfg(feature = "pem")]

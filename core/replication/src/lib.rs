@@ -14,11 +14,14 @@
 
 mod config;
 mod consensus;
+pub mod internal;
 mod leader_query;
 mod logger;
 mod membership;
 mod message;
 mod node;
+#[cfg(feature = "fuzz")]
+pub mod probe;
 mod store;
 mod tail;
 mod translate;
@@ -27,7 +30,9 @@ pub use config::NodeConfig;
 pub use consensus::{
     Committed, Consensus, Error, Outgoing, Progress, Proposed, ReadState, Role, Status,
 };
+pub use leader_query::{ConfirmedLeader, LeaderQuery};
 pub use membership::{Membership, MembershipChange, MembershipStep};
+pub use message::commit_notice;
 pub use node::RaftNode;
 pub use store::{EntryKind, HardState, LogEntry, LogStore, SnapshotMeta, Start, StoreError};
 
@@ -35,16 +40,3 @@ pub use store::{EntryKind, HardState, LogEntry, LogStore, SnapshotMeta, Start, S
 ///
 /// Any value except `u64::MAX` is valid. A standalone server has ID 1.
 pub type NodeId = u64;
-
-// The remaining exports serve Pinfold's own crates, or programs written for an earlier release.
-
-#[doc(hidden)]
-pub mod internal;
-#[cfg(feature = "fuzz")]
-#[doc(hidden)]
-pub mod probe;
-
-#[doc(hidden)] // Only exported for the server.
-pub use leader_query::{ConfirmedLeader, LeaderQuery};
-#[doc(hidden)] // Only exported for the server.
-pub use message::commit_notice;

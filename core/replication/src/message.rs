@@ -130,7 +130,6 @@ fn decode_with(bytes: &[u8], keep: impl Fn(&Message, &[u8]) -> Bytes) -> Result<
 
 /// Returns the commit index if `bytes` is a leader's notice that all entries that it has sent are
 /// committed. This is cheap for any other message.
-#[doc(hidden)]
 pub fn commit_notice(bytes: &[u8]) -> Option<u64> {
     /// An append message that is larger has entries.
     const MAX_BYTES: usize = 100;

@@ -58,7 +58,6 @@ pub trait LogStore: Send {
 
     /// Polls until the entries that were appended before [`begin_sync`](Self::begin_sync) are
     /// durable. By default, this blocks in [`sync`](Self::sync).
-    #[doc(hidden)]
     fn poll_sync(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), StoreError>> {
         Poll::Ready(self.sync())
     }
@@ -218,13 +217,11 @@ impl StoreError {
     ///
     /// If [`LogStore::entries`] returns such an error for entries that a peer needs, the node keeps
     /// running and asks again later. The store must then repair itself.
-    #[doc(hidden)]
     pub fn damage(message: impl Into<String>) -> Self {
         Self { is_damage: true, ..Self::message(message) }
     }
 
     /// Returns `true` if this error was created by [`StoreError::damage`].
-    #[doc(hidden)]
     pub fn is_damage(&self) -> bool {
         self.is_damage
     }

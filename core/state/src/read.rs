@@ -94,7 +94,6 @@ impl StateMachine {
     ///
     /// # Errors
     /// Returns the same errors as [`StateMachine::get_children`].
-    #[doc(hidden)]
     pub fn get_child_heads(
         &self,
         path: &str,
@@ -178,7 +177,6 @@ impl StateMachine {
 
     /// Returns the owner and the path of each ephemeral znode after `path` of `session_id`, ordered
     /// by owner and then by path.
-    #[doc(hidden)]
     pub fn ephemerals_after<'a>(
         &'a self,
         session_id: i64,

@@ -288,7 +288,6 @@ impl DataDir {
     /// # Errors
     ///
     /// Returns [`Error::Io`] if the file cannot be written.
-    #[doc(hidden)]
     pub fn mark(&self, value: Marked) -> Result<SyncMark> {
         SyncMark::open(Arc::clone(&self.fs), &self.path, value)
     }

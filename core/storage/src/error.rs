@@ -183,7 +183,6 @@ impl Error {
 
     /// Returns `true` if a file that should exist is damaged or missing, or if the disk cannot read
     /// it. Missing permissions, exhausted resources and failed writes do not count.
-    #[doc(hidden)]
     pub fn is_unreadable(&self) -> bool {
         let Self::Io { action, source, .. } = self else { return self.is_damage() };
         // File systems with checksums report a mismatch as `EIO` or `EBADMSG`.

@@ -61,7 +61,6 @@ pub trait FileSystem: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     ///
     /// Returns an error if `path` does not exist or cannot be removed.
-    #[doc(hidden)]
     fn discard(&self, path: &Path) -> io::Result<()> {
         self.remove(path)
     }
@@ -72,7 +71,6 @@ pub trait FileSystem: fmt::Debug + Send + Sync + 'static {
     ///
     /// Returns an error if `path` does not exist. By default, returns
     /// [`io::ErrorKind::Unsupported`].
-    #[doc(hidden)]
     fn status(&self, _path: &Path) -> io::Result<FileStatus> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -134,7 +132,6 @@ pub trait File: fmt::Debug + Send + Sync {
 
     /// Returns `true` if the file or directory has been deleted since it was opened, as opposed to
     /// moved, hidden or detached.
-    #[doc(hidden)]
     fn is_deleted(&self) -> bool {
         false
     }
@@ -178,7 +175,6 @@ pub trait File: fmt::Debug + Send + Sync {
 
     /// Polls the sync that [`begin_sync`](Self::begin_sync) has started, and returns its duration.
     /// That sync need not cover later writes. By default, this blocks in [`sync`](Self::sync).
-    #[doc(hidden)]
     fn poll_sync(&self, _context: &mut Context<'_>) -> Poll<io::Result<Duration>> {
         Poll::Ready(self.sync())
     }

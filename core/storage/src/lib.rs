@@ -33,28 +33,19 @@ mod synced_file;
 mod syncer;
 
 pub use backup::{Backup, BackupOutcome, BackupReport, back_up};
-pub use datadir::{Claim, DataDir, FORMAT_VERSION, Identity};
-// The remaining exports serve Pinfold's own crates, or programs written for an earlier release.
-#[doc(hidden)] // Only exported for the server.
-pub use datadir::{Directories, Quarantine, Upkeep};
+pub use datadir::{Claim, DataDir, Directories, FORMAT_VERSION, Identity, Quarantine, Upkeep};
 pub use disk::OsFileSystem;
 pub use error::{Error, Result};
 pub use faulty::FaultyFileSystem;
-#[doc(hidden)] // Only exported for the server and the simulation.
-pub use filesystem::FileStatus;
-pub use filesystem::{File, FileSystem, Lock};
+pub use filesystem::{File, FileStatus, FileSystem, Lock};
 pub use inspection::{
     Inspection, LogEnd, Records, Rest, RestorableRange, SegmentContents, StoredRecord,
 };
-#[doc(hidden)] // Only exported for the server.
-pub use log::LogCheck;
-pub use log::{Log, LogOptions};
+pub use log::{Log, LogCheck, LogOptions};
 pub use record::{MAX_RECORD_DATA, Record};
 pub use register::Register;
-#[doc(hidden)] // Only exported for the server.
-pub use snapshot::SnapshotPin;
 pub use snapshot::{
-    KEPT_SNAPSHOTS, MAX_BLOCK, SnapshotId, SnapshotReader, SnapshotStore, SnapshotWriter,
+    KEPT_SNAPSHOTS, MAX_BLOCK, SnapshotId, SnapshotPin, SnapshotReader, SnapshotStore,
+    SnapshotWriter,
 };
-#[doc(hidden)] // Only exported for the server.
 pub use synced_file::{Marked, SyncMark};

@@ -153,7 +153,6 @@ impl Log {
     }
 
     /// Makes every later sync advance `mark`.
-    #[doc(hidden)]
     pub fn set_mark(&mut self, mark: Arc<SyncMark>) {
         self.synced_file = Some(mark);
     }
@@ -225,7 +224,6 @@ impl Log {
     /// # Errors
     ///
     /// See [`sync`](Self::sync).
-    #[doc(hidden)]
     pub fn poll_sync(&mut self, context: &mut task::Context<'_>) -> Poll<Result<Duration>> {
         self.check_not_poisoned()?;
         let Some(RunningSync { end, index }) = self.syncing else {

@@ -238,7 +238,6 @@ impl SnapshotStore {
     }
 }
 
-#[doc(hidden)]
 impl SnapshotStore {
     /// Keeps the snapshot `id` until the returned guard is dropped.
     pub fn pin(&self, id: SnapshotId) -> SnapshotPin {

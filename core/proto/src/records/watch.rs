@@ -70,7 +70,6 @@ pub struct AddWatchRequest {
 /// The server may then append a [`GetDataResponse`](super::GetDataResponse) to each `NodeCreated`
 /// event of that watch, with the znode as the creating transaction left it. A server that does not
 /// know the extension ignores it.
-#[doc(hidden)]
 pub const WATCH_WITH_DATA: i32 = i32::from_be_bytes(*b"data");
 
 /// A response body that contains only an error code.

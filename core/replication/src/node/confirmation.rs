@@ -13,7 +13,6 @@ use crate::{LeaderQuery, translate};
 impl<L: LogStore> RaftNode<L> {
     /// Makes this node follow any leader after it has lost its data. The simulation plants this bug
     /// to verify that its checks detect it.
-    #[doc(hidden)]
     pub fn plant_unconfirmed_leader(&mut self) {
         self.skips_confirmation = true;
     }

@@ -48,14 +48,12 @@ impl ElectionTimer {
 impl<L: LogStore> RaftNode<L> {
     /// Reports how many whole ticks a sync keeps taking, so that the node can extend its election
     /// timeout. A single slow sync must not count.
-    #[doc(hidden)]
     pub fn set_sync_ticks(&mut self, ticks: usize) {
         self.timer.sync_ticks = ticks;
     }
 
     /// Reports that the leader's process has exited, so that this follower supports a candidate
     /// without waiting for the election timeout.
-    #[doc(hidden)]
     pub fn forget_leader(&mut self) {
         let raft = &mut self.raw.raft;
         raft.become_follower(raft.term, INVALID_ID);
@@ -65,14 +63,12 @@ impl<L: LogStore> RaftNode<L> {
 
     /// Returns `true` if this server has granted a pre-vote since the previous call, or since
     /// [`RaftNode::forget_leader`].
-    #[doc(hidden)]
     pub fn take_granted_pre_vote(&mut self) -> bool {
         std::mem::take(&mut self.timer.has_granted_pre_vote)
     }
 
     /// Makes this node never extend its election timeout. The simulation plants this bug to verify
     /// that its checks detect it.
-    #[doc(hidden)]
     pub fn plant_fixed_timeout(&mut self) {
         self.timer.is_fixed = true;
     }

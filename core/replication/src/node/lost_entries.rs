@@ -43,7 +43,6 @@ impl<L: LogStore> RaftNode<L> {
     /// # Errors
     ///
     /// Returns an error if an entry is not in memory and cannot be read.
-    #[doc(hidden)]
     pub fn entries_after(&self, index: u64) -> Result<Vec<LogEntry>, StoreError> {
         let mut entries = Vec::new();
         let end = self.store().last_index() + 1;
@@ -60,14 +59,12 @@ impl<L: LogStore> RaftNode<L> {
 
     /// Returns the log store in order to repair it. The caller may compact applied entries, but
     /// must not change any other.
-    #[doc(hidden)]
     pub fn store_mut(&mut self) -> &mut L {
         &mut self.tail().store
     }
 
     /// Makes this server commit up to a heartbeat's index without checking its own entries. The
     /// simulation plants this bug to verify that its checks detect it.
-    #[doc(hidden)]
     pub fn plant_unchecked_commit(&mut self) {
         self.skips_commit_check = true;
     }

@@ -37,7 +37,6 @@ impl<L: LogStore> RaftNode<L> {
 
     /// Makes this node give equal requests equal contexts. The simulation plants this bug to verify
     /// that its checks detect it.
-    #[doc(hidden)]
     pub fn plant_repeated_contexts(&mut self) {
         self.repeats_contexts = true;
     }

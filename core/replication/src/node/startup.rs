@@ -63,7 +63,6 @@ impl<L: LogStore> RaftNode<L> {
     /// # Errors
     ///
     /// Returns the same errors as [`RaftNode::new`].
-    #[doc(hidden)]
     pub fn with_saved_commit(config: &NodeConfig, store: L) -> Result<Self, Error> {
         let start = store.start()?;
         Self::with_start(config, store, start)

@@ -56,7 +56,6 @@ impl<L: LogStore> RaftNode<L> {
     /// # Errors
     ///
     /// Returns [`Error::Store`] if the log store fails. This error is fatal.
-    #[doc(hidden)]
     pub fn poll_persist(
         &mut self,
         context: &mut Context<'_>,

@@ -28,7 +28,6 @@ impl DataDir {
     /// # Errors
     ///
     /// Returns all other errors of [`DataDir::claim_with_log`].
-    #[doc(hidden)]
     pub fn claim_to_repair(
         fs: Arc<dyn FileSystem>,
         path: &Path,
@@ -45,7 +44,6 @@ impl DataDir {
     }
 
     /// Returns `true` if `path` is missing, or holds neither a server's data nor a part of it.
-    #[doc(hidden)]
     pub fn is_blank(fs: &dyn FileSystem, path: &Path) -> bool {
         match fs.list(path) {
             Ok(names) => !names.iter().any(|name| name == IDENTITY_FILE) && !has_data(fs, path),
@@ -89,14 +87,12 @@ impl DataDir {
     }
 
     /// Closes the directory, but keeps it locked.
-    #[doc(hidden)]
     pub fn into_claim(self) -> Claim {
         let DataDir { fs, path, identity, log_dir, _locks: locks, .. } = self;
         Claim { fs, path, identity: Some(identity), log_dir, locks }
     }
 
     /// Returns a handle with which any thread can check the directory's small files.
-    #[doc(hidden)]
     pub fn upkeep(&self) -> Upkeep {
         let DataDir { fs, path, identity, log_dir, .. } = self;
         let identity = identity.clone();
@@ -115,7 +111,6 @@ impl DataDir {
     }
 }
 
-#[doc(hidden)]
 impl Claim {
     /// Returns the stored identity, or `None` if the directory is new or has lost it.
     pub fn identity(&self) -> Option<&Identity> {

@@ -63,7 +63,6 @@ impl LogCheck {
     }
 }
 
-#[doc(hidden)]
 impl Log {
     /// Returns a check of every segment's header and length, and of about `max_bytes` of records
     /// from index `from` on.
