@@ -17,7 +17,6 @@ mod parse;
 mod properties;
 #[doc(hidden)] // Only exported for `cargo x gen`.
 pub mod reference;
-mod resolved;
 mod revocation;
 mod sasl;
 mod setting;
@@ -42,7 +41,6 @@ pub(crate) use memory::MemoryLimits;
 pub use metrics::{Audit, Metrics};
 pub use origins::Origins;
 use pinfold_replication::NodeId;
-pub(crate) use resolved::Settings;
 pub(crate) use sasl::DEFAULT_SECTION;
 pub use sasl::Sasl;
 pub(crate) use storage::MARKERS;
@@ -55,8 +53,9 @@ use crate::error::ServerError;
 
 /// The complete configuration of a server.
 ///
-/// This struct and its parts never gain fields. Use [`Config::property`] for a setting without one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A release can add fields to this struct and its parts. End a struct literal with a default, as
+/// in `..Config::default()`, or apply settings by name with [`Config::property`].
+#[derive(Clone, Debug)]
 pub struct Config {
     /// The `host:port` of the plaintext client port (`clientPortAddress` and `clientPort`), or an
     /// empty string if the server only accepts TLS. Defaults to `0.0.0.0:2181` with a zoo.cfg and
@@ -69,7 +68,7 @@ pub struct Config {
     /// `dataLogDir` is set. A zoo.cfg must contain this setting. Without a zoo.cfg, the default is
     /// `pinfold-data`.
     pub data_dir: PathBuf,
-    /// The log location and snapshot retention settings.
+    /// The settings for the data directories, their repair and the retention of snapshots.
     pub storage: Storage,
     /// The length of a tick in milliseconds (`tickTime`), at least 1. The default session timeout
     /// bounds and `initLimit` are measured in ticks. Defaults to 3000 with a zoo.cfg and to 2000
@@ -81,7 +80,7 @@ pub struct Config {
     /// The longest session timeout in milliseconds (`maxSessionTimeout`). A client that requests
     /// more gets this value. `None`, the default, means 20 ticks.
     pub max_session_timeout_ms: Option<i32>,
-    /// The limits on client connections, requests and watches.
+    /// The limits on client connections, requests, watches and data.
     pub limits: Limits,
     /// The four-letter words that the server executes (`4lw.commands.whitelist`). With a zoo.cfg,
     /// the default is `srvr`. Without a zoo.cfg, the default is every word except `hand`.
@@ -147,6 +146,10 @@ pub struct Config {
     /// The value of `syncLimit`, in ticks. It is only reported to monitoring tools; consensus uses
     /// `pinfold.electionTimeoutMs`. Defaults to 5.
     pub sync_limit: u32,
+    /// The shortest silence of the leader after which a follower starts an election
+    /// (`pinfold.electionTimeoutMs`), from 200 milliseconds to 60 seconds. Defaults to 500
+    /// milliseconds.
+    pub election_timeout: Duration,
     /// Whether a configuration with a single `server.N` line runs a standalone server instead of an
     /// ensemble of one (`standaloneEnabled`). Defaults to `true`.
     pub standalone_enabled: bool,
@@ -195,6 +198,7 @@ impl Default for Config {
             listens_to_peers_everywhere: false,
             init_limit: 10,
             sync_limit: 5,
+            election_timeout: Duration::from_millis(500),
             standalone_enabled: true,
             ensemble: Ensemble::default(),
             file: None,

@@ -112,7 +112,7 @@ async fn serve_stream(
             return serve_client(shared, connection, input, output).await;
         }
     };
-    let limit = shared.settings.sessionless_timeout;
+    let limit = shared.config.limits.sessionless_timeout;
     let is_secure = match kind {
         ListenerKind::Plain => false,
         ListenerKind::Secure => true,

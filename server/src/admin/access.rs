@@ -128,7 +128,7 @@ impl Caller {
     /// `pinfold.metricsToken` grants.
     pub(super) fn may_see_metric_names(&self, shared: &Shared) -> bool {
         let header = self.authorization.as_deref().and_then(|header| header.split_once(' '));
-        let has_token = header.zip(shared.settings.metrics_token.as_deref()).is_some_and(
+        let has_token = header.zip(shared.config.metrics.token.as_deref()).is_some_and(
             |((scheme, given), token)| {
                 scheme.eq_ignore_ascii_case("bearer") && is_same_secret(given, token)
             },

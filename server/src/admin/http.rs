@@ -26,7 +26,7 @@ use super::open_connections::{HttpActivity, OpenConnections};
 use super::prometheus::Exporter;
 use super::transfer::{RateLimits, Transfer};
 use super::{health, json};
-use crate::config::{ClientAuth, Config, Settings, Tls};
+use crate::config::{ClientAuth, Config, Tls};
 use crate::connection::{Port, PortKind};
 use crate::environment::{Environment, Listener, Socket};
 use crate::error::ServerError;
@@ -160,7 +160,7 @@ fn admin_tls(config: &Config) -> Option<Tls> {
     let mut tls = config.admin.tls(&config.peer_tls.tls)?;
     let clients = &config.tls;
     let has_client_certificates = clients.is_on() && clients.client_auth != ClientAuth::None;
-    let admits_teams = Settings::from(config).console_team_login;
+    let admits_teams = config.credentials.console_team_login;
     if admits_teams && has_client_certificates && !config.admin.need_client_auth {
         tls.client_auth = ClientAuth::Want;
         tls.trust_store = clients.trust_store.clone();

@@ -35,7 +35,7 @@ pub(super) async fn repair(
     damage: StoreError,
 ) -> Result<DataDir, ServerError> {
     claim.directories().verify_access()?;
-    if !shared.settings.auto_repair {
+    if !shared.config.storage.auto_repair {
         return Err(log_store::refusal(&damage, true).into());
     }
     tracing::error!(
@@ -135,6 +135,6 @@ async fn rediscover(
         if recorded.is_none_or(|recorded| recorded.cluster == found.cluster) {
             return Ok(found);
         }
-        sleep(shared.settings.leader_timeout()).await;
+        sleep(shared.config.leader_timeout()).await;
     }
 }

@@ -72,6 +72,9 @@ pub struct Credentials {
     pub admin_trusts_local_callers: bool,
     /// Whether the admin server offers the web console (`pinfold.console`). Defaults to `true`.
     pub console: bool,
+    /// Whether identities other than administrators may use the console from any machine
+    /// (`pinfold.consoleTeamLogin`). Defaults to `false`.
+    pub console_team_login: bool,
 }
 
 impl Default for Credentials {
@@ -81,6 +84,7 @@ impl Default for Credentials {
             ensemble_names: None,
             admin_trusts_local_callers: true,
             console: true,
+            console_team_login: false,
         }
     }
 }
@@ -113,6 +117,7 @@ impl Credentials {
                 self.admin_trusts_local_callers = setting.strict_bool()?;
             }
             "pinfold.console" => self.console = setting.strict_bool()?,
+            "pinfold.consoleTeamLogin" => self.console_team_login = setting.strict_bool()?,
             _ => return Ok(false),
         }
         Ok(true)

@@ -41,6 +41,11 @@ impl Config {
     pub(crate) fn init_timeout(&self) -> Duration {
         Duration::from_millis(u64::from(self.tick_time_ms) * u64::from(self.init_limit))
     }
+
+    /// Returns the longest time that it takes to detect an unresponsive leader.
+    pub(crate) fn leader_timeout(&self) -> Duration {
+        2 * self.election_timeout
+    }
 }
 
 impl Ensemble {

@@ -1,6 +1,6 @@
 //! Divides the memory that the process may use among the data, the watches and the buffers.
 
-use crate::config::{Config, Limits, Settings};
+use crate::config::Limits;
 
 /// The server-wide limits on memory, in bytes.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,27 +20,22 @@ pub(crate) struct MemoryLimits {
 impl MemoryLimits {
     /// Returns the limits for a process that may use `cap` bytes. A limit that still has its
     /// default is lowered to its share of the cap.
-    pub(crate) fn new(config: &Config, settings: &Settings, cap: Option<u64>) -> MemoryLimits {
+    pub(crate) fn new(limits: &Limits, cap: Option<u64>) -> MemoryLimits {
         let share = |divisor| cap.and_then(|cap| usize::try_from(cap / divisor).ok());
         let fit = |value: usize, default, divisor| match share(divisor) {
             Some(share) if value == default => value.min(share),
             _ => value,
         };
-        let defaults = Settings::defaults(&Config::default());
-        let outstanding = config.limits.outstanding_bytes;
+        let defaults = Limits::default();
         MemoryLimits {
             // The reserves add more than half to the limit. A server can also hold two versions of
             // the data, while it writes a snapshot or installs the leader's.
-            data: settings.data_bytes.or(share(4)).unwrap_or(0),
+            data: limits.data_bytes.or(share(4)).unwrap_or(0),
             // A pending write exists as a frame, as a log entry and as a message to each peer.
-            outstanding: fit(outstanding, Limits::default().outstanding_bytes, 64),
-            partial_requests: fit(
-                settings.partial_request_bytes,
-                defaults.partial_request_bytes,
-                32,
-            ),
-            unread: fit(settings.total_unread_bytes, defaults.total_unread_bytes, 8),
-            watches: settings.watch_bytes.or(share(8)).unwrap_or(0),
+            outstanding: fit(limits.outstanding_bytes, defaults.outstanding_bytes, 64),
+            partial_requests: fit(limits.partial_request_bytes, defaults.partial_request_bytes, 32),
+            unread: fit(limits.total_unread(), defaults.total_unread(), 8),
+            watches: limits.watch_bytes.or(share(8)).unwrap_or(0),
         }
     }
 }
@@ -48,10 +43,11 @@ impl MemoryLimits {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Config;
 
     fn limits_in_mib(text: &str, cap_mib: Option<u64>) -> [usize; 5] {
         let config = Config::parse(text, "zoo.cfg").unwrap();
-        let limits = MemoryLimits::new(&config, &(&config).into(), cap_mib.map(|cap| cap << 20));
+        let limits = MemoryLimits::new(&config.limits, cap_mib.map(|cap| cap << 20));
         let MemoryLimits { data, outstanding, partial_requests, unread, watches } = limits;
         [data, outstanding, partial_requests, unread, watches].map(|bytes| bytes >> 20)
     }

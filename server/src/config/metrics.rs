@@ -1,10 +1,11 @@
 //! Settings of the Prometheus endpoint and the audit log.
 
+use std::fmt;
 use std::path::PathBuf;
 
 use crate::config::Config;
 use crate::config::listen::Listen;
-use crate::config::setting::Setting;
+use crate::config::setting::{HIDDEN, Setting};
 use crate::error::ServerError;
 
 /// The class name of ZooKeeper's Prometheus metrics provider.
@@ -18,7 +19,7 @@ const PORTLESS_PROVIDERS: [&str; 2] = [
 const NO_PORT: &str = "-1";
 
 /// Settings of the HTTP endpoint that Prometheus scrapes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Metrics {
     /// Whether the endpoint is enabled. To enable it, set `metricsProvider.className` to
     /// ZooKeeper's `PrometheusMetricsProvider` class. Defaults to `false`.
@@ -31,12 +32,39 @@ pub struct Metrics {
     /// Whether to export process metrics such as CPU time and memory use
     /// (`metricsProvider.exportJvmInfo`). Defaults to `true`.
     pub tells_of_process: bool,
+    /// The maximum number of task queues in the metrics (`pinfold.metricsQueues`). Defaults to 200.
+    pub max_queues: usize,
+    /// The bearer token with which a caller may read the metrics that contain znode names
+    /// (`pinfold.metricsToken`). Unset by default.
+    pub token: Option<String>,
 }
 
 impl Default for Metrics {
     fn default() -> Metrics {
-        let host = "0.0.0.0".to_owned();
-        Metrics { enabled: false, host, port: 7000, tells_of_process: true }
+        Metrics {
+            enabled: false,
+            host: "0.0.0.0".to_owned(),
+            port: 7000,
+            tells_of_process: true,
+            max_queues: 200,
+            token: None,
+        }
+    }
+}
+
+impl fmt::Debug for Metrics {
+    /// Masks the token so that it cannot end up in a log.
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Metrics { enabled, host, port, tells_of_process, max_queues, token } = self;
+        formatter
+            .debug_struct("Metrics")
+            .field("enabled", enabled)
+            .field("host", host)
+            .field("port", port)
+            .field("tells_of_process", tells_of_process)
+            .field("max_queues", max_queues)
+            .field("token", &token.as_ref().map(|_| HIDDEN))
+            .finish()
     }
 }
 
@@ -64,6 +92,10 @@ impl Metrics {
             "metricsProvider.httpPort" if setting.value == NO_PORT => {}
             "metricsProvider.httpPort" => self.port = setting.number()?,
             "metricsProvider.exportJvmInfo" => self.tells_of_process = setting.is_true(),
+            "pinfold.metricsQueues" => self.max_queues = setting.positive()? as usize,
+            "pinfold.metricsToken" => {
+                self.token = Some(setting.value.to_owned()).filter(|token| !token.is_empty());
+            }
             _ => return Ok(false),
         }
         Ok(true)
@@ -111,5 +143,17 @@ impl Audit {
             _ => return false,
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn debug_output_masks_the_token() {
+        let config = Config::parse("pinfold.metricsToken=hunter2", "zoo.cfg").unwrap();
+        assert_eq!(config.metrics.token.as_deref(), Some("hunter2"));
+        assert!(!format!("{config:?}").contains("hunter2"));
     }
 }

@@ -7,7 +7,7 @@ use crate::config::listen::{DEFAULT_ADDRESS, Listen};
 use crate::config::origins::Effect;
 use crate::config::setting::Setting;
 use crate::config::spelling::Source;
-use crate::config::{Config, ListenSource, Settings, properties, text};
+use crate::config::{Config, ListenSource, properties, text};
 use crate::error::ServerError;
 
 impl Config {
@@ -120,9 +120,6 @@ impl Config {
     /// Every key that is handled here or in another `set` method needs an entry in
     /// `reference/entries.rs`.
     fn set(&mut self, setting: &Setting) -> Result<Effect, ServerError> {
-        if Settings::defaults(self).set(setting)? {
-            return Ok(Effect::Deferred);
-        }
         let is_handled = self.limits.set(setting)?
             || self.ensemble.set(setting)?
             || self.four_letter_words.set(setting)
@@ -161,6 +158,10 @@ impl Config {
             "quorumListenOnAllIPs" => self.listens_to_peers_everywhere = setting.strict_bool()?,
             "initLimit" => self.init_limit = setting.number()?,
             "syncLimit" => self.sync_limit = setting.number()?,
+            "pinfold.electionTimeoutMs" => match setting.number()? {
+                ms @ 200..=60_000 => self.election_timeout = Duration::from_millis(ms),
+                _ => return Err(setting.invalid("must be between 200 and 60000")),
+            },
             _ => return Effect::ignored(setting),
         }
         Ok(Effect::Applied)

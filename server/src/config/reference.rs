@@ -9,7 +9,6 @@ mod entries;
 pub use entries::{DEFAULTS_WITHOUT_FILE, REJECTED, SILENTLY_IGNORED, TOPICS};
 
 pub use crate::config::origins::IGNORED;
-use crate::config::{Config, Settings};
 
 /// A titled group of related settings.
 #[derive(Debug)]
@@ -34,12 +33,6 @@ pub struct SettingDoc {
     pub effect: &'static str,
 }
 
-/// Returns every value that a server with `config` would use. Compare the `Debug` output of two
-/// results to see the effect of a setting.
-pub fn resolve(config: &Config) -> impl std::fmt::Debug {
-    (config, Settings::from(config))
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -47,6 +40,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::config::Config;
     use crate::error::ServerError;
 
     fn settings() -> impl Iterator<Item = &'static SettingDoc> {
@@ -74,8 +68,11 @@ mod tests {
         Config::parse(&format!("{key}={value}"), "zoo.cfg")
     }
 
+    /// Returns the `Debug` output of `config`, with the derived default filled in.
     fn values(config: &Config) -> String {
-        format!("{:#?}", resolve(config))
+        let mut config = config.clone();
+        config.limits.total_unread_bytes = Some(config.limits.total_unread());
+        format!("{config:#?}")
     }
 
     /// Returns `true` if the parser handles `key`, even if it rejects `value`.
@@ -178,7 +175,7 @@ mod tests {
         for (mut documented, real) in [(loopback, Config::default()), (exposed, Config::exposed())]
         {
             documented.listen_on("127.0.0.1:2181");
-            assert_eq!(documented, real);
+            assert_eq!(values(&documented), values(&real));
         }
     }
 
@@ -189,7 +186,7 @@ mod tests {
         }
         let default = Config::parse("", "zoo.cfg").unwrap();
         for (key, _) in examples(SILENTLY_IGNORED) {
-            assert!(parse(&key, "7").unwrap() == default, "{key} has an effect");
+            assert!(values(&parse(&key, "7").unwrap()) == values(&default), "{key} has an effect");
         }
     }
 }

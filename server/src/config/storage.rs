@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use pinfold_storage::{Claim, DataDir, Error, FileSystem, KEPT_SNAPSHOTS};
 
+use crate::config::Config;
 use crate::config::setting::Setting;
-use crate::config::{Config, Settings};
 use crate::error::ServerError;
 
 /// The marker file that lets an empty server start, and help bootstrap an ensemble.
@@ -31,6 +31,9 @@ pub struct Storage {
     /// (`db.autocreate`). If `false`, the directory must contain a file named `initialize`.
     /// Defaults to `true`.
     pub trusts_empty_data: bool,
+    /// Whether a directory without data must contain the file `initialize` or `join`
+    /// (`pinfold.requireInitialize`). Defaults to `false`.
+    pub requires_initialize: bool,
     /// Whether bootstrapping a new ensemble requires every voter to be reachable and empty, instead
     /// of a majority (`pinfold.bootstrapNeedsAllVoters`). Defaults to `false`.
     pub bootstrap_needs_all_voters: bool,
@@ -39,6 +42,12 @@ pub struct Storage {
     /// Whether older snapshots are deleted after each new one. Defaults to `true`. Setting
     /// `autopurge.purgeInterval` to 0 keeps all snapshots.
     pub purges_snapshots: bool,
+    /// Whether the server repairs damaged files instead of stopping (`pinfold.autoRepair`).
+    /// Defaults to `true`.
+    pub auto_repair: bool,
+    /// Whether the server is marked as temporary, as in a test (`pinfold.temporary`). The setting
+    /// deletes no data. Defaults to `false`.
+    pub is_temporary: bool,
 }
 
 impl Default for Storage {
@@ -47,9 +56,12 @@ impl Default for Storage {
             log_dir: None,
             creates_directories: true,
             trusts_empty_data: true,
+            requires_initialize: false,
             bootstrap_needs_all_voters: false,
             kept_snapshots: KEPT_SNAPSHOTS,
             purges_snapshots: true,
+            auto_repair: true,
+            is_temporary: false,
         }
     }
 }
@@ -82,6 +94,7 @@ impl Storage {
             }
             "datadir.autocreate" => self.creates_directories = setting.is_true(),
             "db.autocreate" => self.trusts_empty_data = setting.is_true(),
+            "pinfold.requireInitialize" => self.requires_initialize = setting.strict_bool()?,
             "pinfold.bootstrapNeedsAllVoters" => {
                 self.bootstrap_needs_all_voters = setting.strict_bool()?;
             }
@@ -92,6 +105,8 @@ impl Storage {
             // In ZooKeeper, this setting is an interval. Pinfold has no such interval. Any positive
             // value makes Pinfold purge old snapshots after each new snapshot.
             "autopurge.purgeInterval" => self.purges_snapshots = is_positive_interval(setting)?,
+            "pinfold.autoRepair" => self.auto_repair = setting.strict_bool()?,
+            "pinfold.temporary" => self.is_temporary = setting.strict_bool()?,
             _ => return Ok(false),
         }
         Ok(true)
@@ -132,7 +147,7 @@ impl Config {
         // A server without peers has no ensemble to join.
         let markers: &[&str] = if self.ensemble.has_peers() { &MARKERS } else { &[INITIALIZE] };
         let has_marker = |dir: &Path| markers.iter().any(|name| has_file(&**fs, dir, name));
-        if Settings::from(&*self).requires_initialize
+        if self.storage.requires_initialize
             && DataDir::is_blank(&**fs, &self.data_dir)
             && let Some(directory) = self.directories().find(|directory| !has_marker(directory))
         {

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::config::{Config, Settings};
+use crate::config::Config;
 use crate::environment::{Listener, Socket};
 use crate::statistics::{Counter, DistinctLog};
 
@@ -49,7 +49,7 @@ impl DescriptorReserve {
             for_peers: kind != PortKind::Peer && config.is_distributed(),
             // A temporary server usually inherits a low limit on open files. Reserving descriptors
             // for its console would reduce the number of clients that it accepts.
-            for_http: kind == PortKind::Client && has_http && !Settings::from(config).is_temporary,
+            for_http: kind == PortKind::Client && has_http && !config.storage.is_temporary,
         }
     }
 

@@ -20,7 +20,7 @@ use crate::shared::Shared;
 /// Performs the handshake and returns `true` if the connection is attached to a session. Otherwise
 /// the connection should be closed once its pending output has been sent.
 pub(super) async fn receive(input: &mut Input<'_, impl AsyncRead + Unpin>) -> bool {
-    let limit = input.shared.settings.sessionless_timeout;
+    let limit = input.shared.config.limits.sessionless_timeout;
     match timeout(limit, first_frame(input)).await {
         Ok(Some(request)) => {
             input.pass_link(request.session_id).await && open(input, request).await

@@ -145,7 +145,7 @@ impl<'a, R: AsyncRead + Unpin> Input<'a, R> {
             receiver.discard();
             // The connection may have no session whose expiry would close it, so give up on a
             // client that does not read its final output.
-            let limit = shared.settings.sessionless_timeout;
+            let limit = shared.config.limits.sessionless_timeout;
             while !connection.is_ending() || connection.blocked_for() < limit {
                 tokio::time::sleep(limit).await;
             }

@@ -139,7 +139,7 @@ impl Pipeline {
         let voters = self.shared.config.ensemble.founders().voters;
         let reachable = lock(&self.shared.reachable).clone();
         let connected = voters.iter().filter(|id| **id == own || reachable.contains(id));
-        let listen_time = self.shared.settings.leader_timeout() + LISTEN_MARGIN;
+        let listen_time = self.shared.config.leader_timeout() + LISTEN_MARGIN;
         if connected.count() * 2 <= voters.len() {
             self.formation.majority_since = None;
         } else if now - *self.formation.majority_since.get_or_insert(now) >= listen_time {

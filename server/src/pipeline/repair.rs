@@ -254,7 +254,7 @@ impl Pipeline {
     }
 
     fn check_repair_is_enabled(&self, damage: &StoreError) -> Result<(), RepairFailure> {
-        if self.shared.settings.auto_repair {
+        if self.shared.config.storage.auto_repair {
             Ok(())
         } else {
             Err(fatal(refusal(damage, self.shared.config.ensemble.has_peers())))

@@ -57,7 +57,7 @@ impl ConsoleUser {
         let Err(denial) = caller.authorize(Access::Full, shared) else {
             return Ok(ConsoleUser { ids, role: Role::Administrator });
         };
-        let admits_teams = shared.settings.console_team_login;
+        let admits_teams = shared.config.credentials.console_team_login;
         // A team has the same role on the server's machine, where it may only be behind a proxy.
         let role = if admits_teams && is_known(&shared.state(), &ids) {
             let granted = granted_by_name(&shared.state(), &ids);

@@ -37,7 +37,7 @@ pub(super) async fn dump(shared: &Shared) -> String {
             Some(attached) => attached.activity.expires_ms(),
             None => {
                 let age_ms = expiry.unix_ms - connection.traffic.established_ms;
-                let timeout = shared.settings.sessionless_timeout;
+                let timeout = shared.config.limits.sessionless_timeout;
                 expiry.now_ms - age_ms + timeout.as_millis() as i64
             }
         };

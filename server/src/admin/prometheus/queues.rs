@@ -247,7 +247,7 @@ impl QueueMetrics {
         let mut roots = Vec::new();
         let mut is_truncated = false;
         if is_serving(self.shared.mode()) {
-            let limit = self.shared.settings.metrics_queues;
+            let limit = self.shared.config.metrics.max_queues;
             let tree = CallerTree { shared: &self.shared, ids: &[Id::new(SUPER_SCHEME, "")] };
             let next = tree.discover(None, limit, |root, _| {
                 if root.len() <= MAX_PATH_BYTES {
