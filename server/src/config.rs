@@ -270,8 +270,8 @@ impl Config {
         }
         let conflicting = configured.filter(|address| !is_consistent(address, secure));
 
-        // Releases up to 0.1.5 ignored the line's addresses if the program had chosen one, so these
-        // configurations must still start.
+        // If the program has chosen an address, the server is reachable without those of the line.
+        // A secure address that cannot be used then widens no access, and must not cause an outage.
         let obstacle = match conflicting {
             Some(_) => Some("secureClientPort conflicts with it"),
             None => self.tls.missing_store(),

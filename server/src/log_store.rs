@@ -44,8 +44,8 @@ use crate::statistics::Quantiles;
 pub const REGISTER: &str = "consensus";
 const REGISTER_VERSION: u8 = 1;
 /// The format version that the consensus register uses while this server abstains from elections.
-/// Older releases reject this version. An older release therefore cannot open the data directory
-/// and vote.
+/// A program that cannot abstain rejects this version, so it cannot open the data directory and
+/// vote.
 const ABSTAINS_VERSION: u8 = 2;
 
 /// The log, snapshots and consensus state of this server. Created by [`DiskLog::open`].

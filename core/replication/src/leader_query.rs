@@ -3,10 +3,10 @@
 //! A server with damaged or lost files must not follow just any leader. A deposed leader could
 //! commit entries with its help, in place of those that the server has acknowledged and forgotten.
 //!
-//! The query is an ordinary read index request, which every release answers. The leader only
-//! responds after it has committed an entry in its term, and after a majority has acknowledged a
-//! heartbeat that carries the query's random number. The asking server acknowledges nothing, so
-//! that majority consists of other servers.
+//! The query is an ordinary read index request. The leader only responds after it has committed an
+//! entry in its term, and after a majority has acknowledged a heartbeat that carries the query's
+//! random number. The asking server acknowledges nothing, so that majority consists of other
+//! servers.
 
 use bytes::Bytes;
 use raft::eraftpb::{Entry, Message, MessageType};

@@ -1,7 +1,7 @@
 //! Java's flag for certificate revocation, which the server cannot honour.
 //!
-//! ZooKeeper 3.10 uses the flag as the default of `ssl.crl`. Releases up to 0.1.6 ignored it, so
-//! only a server without data refuses to start.
+//! ZooKeeper 3.10 uses the flag as the default of `ssl.crl`. Only a server without data refuses to
+//! start. A server with data logs an error, because its refusal would be an outage.
 
 use pinfold_storage::{DataDir, FileSystem};
 

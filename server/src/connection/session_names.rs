@@ -60,8 +60,8 @@ impl SessionNames {
         lock(&self.table).clients.get(&session)?.name.clone().map(|(_, name)| name)
     }
 
-    /// Returns the address of a session's latest connection. It is unknown if that connection is to
-    /// a server of an earlier release.
+    /// Returns the address of a session's latest connection. It is unknown until the server with
+    /// that connection has reported it.
     pub(crate) fn address(&self, state: &StateMachine, session: i64) -> Option<SocketAddr> {
         let (attachment, address) = lock(&self.table).clients.get(&session)?.address;
         (attachment >= state.sessions().get(session)?.attachment).then_some(address)

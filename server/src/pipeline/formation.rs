@@ -38,7 +38,8 @@ pub(super) struct Formation {
     majority_since: Option<Instant>,
     /// `true` once this server has completed step 1.
     has_listened: bool,
-    /// Entries that learners forwarded too early. Learners of earlier releases do not wait.
+    /// Entries that learners forwarded too early. A learner only waits once it has received the
+    /// single voter's member list.
     deferred: Vec<(NodeId, Forward)>,
 }
 

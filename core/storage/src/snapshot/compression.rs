@@ -8,8 +8,8 @@ use super::MAX_BLOCK;
 /// The bit of a block's length field that is set if the block is compressed.
 pub(super) const COMPRESSED: u32 = 1 << 31;
 
-/// The file size from which further blocks are compressed. A smaller snapshot is cheap to write,
-/// and remains readable for the releases that know only version 1.
+/// The file size from which further blocks are compressed. A smaller snapshot is cheap to write
+/// without compression.
 const UNCOMPRESSED_BYTES: u64 = 32 << 20;
 
 /// Chooses the stored form of each block.

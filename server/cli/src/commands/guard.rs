@@ -134,8 +134,8 @@ pub(crate) async fn guard(arguments: &Guard) -> Result<u8, Failure> {
 
 /// The message that makes the guard exit without killing the remaining processes.
 pub(crate) const DETACH: u64 = 0;
-/// The message that makes the guard give the program notice, and kill it once it has answered. The
-/// guard of an earlier release reads it as a deadline that never passes.
+/// The message that makes the guard give the program notice, and kill it once it has answered. No
+/// real deadline has this value.
 pub(crate) const GIVE_NOTICE: u64 = u64::MAX - 1;
 
 /// Sleeps until `deadline` on the monotonic clock, or forever if it is `None`.

@@ -14,8 +14,8 @@ use tokio::net::UnixStream;
 
 /// The value of [`NOTICE_VARIABLE`] with which a supervisor asks its guard for the socket.
 ///
-/// On macOS, a supervisor starts whichever release is installed as its guard. An earlier release
-/// ignores the variable, but would take a flag for the name of the program.
+/// On macOS, a supervisor starts whichever release is installed as its guard, so both releases of
+/// an upgrade must understand this request.
 pub(crate) const NOTICE_WANTED: &str = "wanted";
 
 /// Each listener reads one byte of the notice. The rest is for those that begin to listen later.

@@ -2,7 +2,7 @@
 //!
 //! A server whose disk hangs looks healthy until it has something to write. A voter therefore only
 //! counts once it has applied the write that opened this command's session. This needs nothing but
-//! `srvr`, so it also works with earlier releases and with Apache ZooKeeper.
+//! `srvr`, so it also works with Apache ZooKeeper.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
 //! The JSON Lines format that `export` writes and `import` reads. Each line describes one znode.
 //!
-//! Earlier releases reject a line without a znode, and ignore unknown fields. The start and the
-//! end are therefore recorded in fields of the first and the last znode.
+//! A reader rejects a line without a znode, and ignores unknown fields. The start and the end are
+//! therefore recorded in fields of the first and the last znode.
 
 use std::collections::BTreeMap;
 use std::fs::File;
