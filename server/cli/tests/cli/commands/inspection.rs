@@ -67,6 +67,11 @@ fn lock_ls_and_why_list_the_holder_and_waiters() {
 fn ensemble_commands_report_roles_and_remove_a_member() {
     let settings = "reconfigEnabled=true\nskipACL=yes\n4lw.commands.whitelist=*\n";
     let ensemble = Ensemble::with(3, settings);
+    // A majority can elect a leader without the third server. A server that has opened a session
+    // has its role and the data.
+    for index in 0..3 {
+        drop(ensemble.connect(index));
+    }
     let leader = ensemble.leader();
     let server = ensemble.servers[0].as_ref().unwrap();
     let found = stdout_of(server, &["leader"]);
