@@ -125,9 +125,9 @@ export function jobTests() {
   });
 
   test("responses stay small in the large queue", async (context) => {
-    const lists = ["waiting", "done", "dead", "done&function=rare&order=newest"];
+    const lists = ["waiting", "done", "failed", "done&task=rare&order=newest"];
     const routes = ["queues?", "queue?", `task?id=${id(TOTAL - 1)}`, "overview?", "jobs?"];
-    for (const route of [...routes, ...lists.map((list) => `tasks?state=${list}`)]) {
+    for (const route of [...routes, ...lists.map((list) => `jobs?state=${list}`)]) {
       const began = performance.now();
       const reply = await fetch(`${consoleUrl}/api/${route}&path=/large`);
       const { byteLength } = await reply.arrayBuffer();

@@ -73,7 +73,6 @@ const ROUTES: &[(&str, Level)] = &[
     ("GET /console/api/schedules", Operator),
     ("GET /console/api/sessions", Operator),
     ("GET /console/api/task", Operator),
-    ("GET /console/api/tasks", Operator),
     ("GET /console/api/workers", Operator),
     ("GET /console/api/workflow", Operator),
     ("GET /console/api/workflows", Operator),

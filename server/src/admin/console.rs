@@ -153,7 +153,6 @@ const ROUTES: &[ConsoleRoute] = &[
     ConsoleRoute::read("identity", ConsoleEndpoint::Identity),
     ConsoleRoute::read("queues", ConsoleEndpoint::Queues(queues::queues)),
     ConsoleRoute::read("queue", ConsoleEndpoint::Queues(queues::queue)),
-    ConsoleRoute::read("tasks", ConsoleEndpoint::Queues(queues::tasks)),
     ConsoleRoute::read("task", ConsoleEndpoint::Queues(queues::task)),
     ConsoleRoute::read("overview", ConsoleEndpoint::Queues(jobs::overview)),
     ConsoleRoute::read("jobs", ConsoleEndpoint::Queues(jobs::jobs)),

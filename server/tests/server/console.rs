@@ -114,11 +114,11 @@ async fn queue_is_hidden_from_callers_that_its_acl_excludes() {
         let list = read(&server, user, "queues");
         assert_eq!(paths(&list), json!(["/shared"]));
         assert_eq!(list["chart"]["bars"][59]["waiting"], 2, "only /shared is in the chart");
-        for route in ["queue", "tasks", "task", "workers", "schedules"] {
+        for route in ["queue", "jobs", "task", "workers", "schedules"] {
             let route = format!("{route}?path=/private&state=waiting&id={task}");
             assert_eq!(call(&server, user, &route, None).0, 403, "{route}");
         }
-        let page = read(&server, user, "tasks?path=/shared&state=waiting").to_string();
+        let page = read(&server, user, "jobs?path=/shared").to_string();
         assert!(page.contains("public") && !page.contains("classified"), "{page}");
         assert_eq!(call(&server, user, &format!("task?path=/shared&id={secret}"), None).0, 403);
     }
@@ -253,8 +253,8 @@ async fn task_page_follows_a_task_from_each_wait_to_its_result() {
     wait_for_reason(&server, &last, "the queue is paused").await;
 
     worker.complete(&running, "3".into()).await.unwrap();
-    let done = read(&server, None, "tasks?path=/jobs&state=done&function=add");
-    let row = &done["page"]["tasks"][0];
+    let done = read(&server, None, "jobs?path=/jobs&state=done&task=add");
+    let row = &done["jobs"][0];
     assert_eq!(row["payload"]["text"], r#"{"args":[1,2]}"#);
     assert_eq!(row["result"]["text"], "3");
 

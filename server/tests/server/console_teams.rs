@@ -44,8 +44,6 @@ const READS: &[&str] = &[
     "recipe?path=QUEUE",
     "schedules?path=QUEUE",
     "task?path=QUEUE&id=t-0000000000",
-    "tasks?path=QUEUE&state=dead&function=send",
-    "tasks?path=QUEUE&state=waiting",
     "workers?path=QUEUE",
     "workflow?path=QUEUE&id=t-0000000000",
     "workflows?path=QUEUE&id=t-0000000000",

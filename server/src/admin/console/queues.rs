@@ -14,8 +14,8 @@ use hyper::StatusCode;
 pub(in crate::admin) use local_client::ServeLocal;
 use pinfold_client::{Error, ErrorKind, Outcome};
 use pinfold_proto::{ErrorCode, Id};
-use pinfold_recipes::inspect::{Inspector, TaskFilter, TreeReader};
-use pinfold_recipes::{TaskId, TaskState};
+use pinfold_recipes::TaskId;
+use pinfold_recipes::inspect::{Inspector, TreeReader};
 pub(in crate::admin) use reader::CallerTree;
 use serde_json::{Value, json};
 use throughput::{Chart, ChartRange};
@@ -80,24 +80,6 @@ fn count_states(queue: &Inspector<'_>, waiting: u32) -> Result<Option<Value>, Er
         "blocked": backlog.blocked,
         "running": load.running,
     })))
-}
-
-/// Returns a page of the tasks in one state.
-pub(super) fn tasks(console: &Console, query: &Query, ids: &[Id]) -> Result<Value, HttpError> {
-    let states = [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead];
-    let state = required(query, "state")?;
-    let place = states.into_iter().find(|known| known.as_str() == state).ok_or_else(|| {
-        bad_request(format!("unknown state {state:?}: use waiting, assigned, done or dead"))
-    })?;
-    let filter = TaskFilter {
-        place,
-        function: optional(query, "function").map(str::to_owned),
-        is_delayed: optional(query, "delayed").is_some(),
-        is_descending: is_descending(query)?,
-        after: optional(query, "after").map(str::to_owned),
-        limit: TASKS_PER_PAGE,
-    };
-    inspect(console, query, ids, |queue| Ok(json!({ "page": queue.tasks(&filter)? })))
 }
 
 /// Returns the details of one task.
