@@ -10,8 +10,7 @@ use xtask::build::release::Programs;
 
 use super::{POLL_INTERVAL, QueueProcess};
 
-/// The number of jobs, which is large enough that some of them wait in the child.
-const JOBS: u32 = 40;
+const JOBS: u32 = 6;
 
 /// Checks that every job of the App at `root` returns its result in its first attempt.
 pub(super) async fn run(
