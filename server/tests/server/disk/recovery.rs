@@ -278,19 +278,16 @@ fn state_with_old_queue() -> StateMachine {
 }
 
 #[test]
-fn queue_counter_is_widened_once_every_member_has_announced_support() {
+fn queue_counter_is_widened_while_a_member_is_down() {
     let mut ensemble = Ensemble::prepared(3, 0, "tickTime=100\n");
     adopt(claim(ensemble.folders[0].path()), 1, &state_with_old_queue()).unwrap();
     for index in 0..2 {
         ensemble.start(index);
     }
-    let mut client = ensemble.connect(0);
-    // No event marks the absence of an entry, so outlast several checks.
-    sleep(Duration::from_millis(500));
-    let mut last = client.create_mode("/q/tasks/t-", 2);
-    assert_eq!(last.len(), "/q/tasks/t-".len() + 10, "the third server's release is unknown");
-    ensemble.start(2);
     wait_until("the counter is wide", || ensemble.connect(0).stat("/q/tasks").version == 1);
+    ensemble.start(2);
+
+    let mut last = String::new();
     for index in 0..3 {
         let next = ensemble.connect(index).create_mode("/q/tasks/t-", 2);
         assert!(next > last && next.len() == "/q/tasks/t-".len() + 19, "{next} after {last}");
