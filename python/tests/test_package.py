@@ -79,13 +79,15 @@ def library_that_needs(directory: Path, dependency: str) -> bytes:
     return (directory / "a.so").read_bytes()
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="needs the dynamic loader of Linux")
+# The options of the linker and the messages of the loader are those of Linux.
+MISSING_LIBRARIES = [
+    ("libabsent.so.1", "the system package that provides the shared library libabsent.so.1"),
+    ("ld-other.so.1", "the wheel for this interpreter and platform"),
+]
+
+
 @pytest.mark.parametrize(
-    ("dependency", "advice"),
-    [
-        ("libabsent.so.1", "the system package that provides the shared library libabsent.so.1"),
-        ("ld-other.so.1", "the wheel for this interpreter and platform"),
-    ],
+    ("dependency", "advice"), MISSING_LIBRARIES if sys.platform == "linux" else []
 )
 def test_import_error_says_what_to_install_for_a_missing_library(
     tmp_path: Path, dependency: str, advice: str
