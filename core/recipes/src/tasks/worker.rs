@@ -10,7 +10,6 @@ pub(crate) mod outcome;
 pub(crate) mod pause_marker;
 pub(crate) mod prefetch;
 mod recent_results;
-mod released;
 pub(crate) mod returning;
 mod settler;
 pub(crate) mod slots;

@@ -11,7 +11,6 @@ mod fixture;
 mod order;
 mod outage;
 mod parked;
-mod released;
 mod root_path;
 mod runtimes;
 mod warnings;

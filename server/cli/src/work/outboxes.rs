@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::FutureExt;
 use pinfold_recipes::TaskQueue;
-use pinfold_recipes::internal::{RelayedQueue, timed_database};
+use pinfold_recipes::internal::RelayedQueue;
 use pinfold_recipes::outbox::{Database, Relay};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -164,7 +164,7 @@ impl Outboxes {
 
     fn database(&self, outbox: usize) -> Database {
         let sender = self.sender.clone();
-        timed_database(move |request, limit_ms| {
+        Database::new(move |request, limit_ms| {
             let (answer, answered) = oneshot::channel();
             let due_at = Instant::now();
             let asked = Vec::new();

@@ -2,8 +2,7 @@
 
 use futures::FutureExt;
 use pinfold_client as core;
-use pinfold_recipes::internal::timed_database;
-use pinfold_recipes::outbox::{MAX_RELAYED_ROWS, Relay};
+use pinfold_recipes::outbox::{Database, MAX_RELAYED_ROWS, Relay};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
@@ -80,7 +79,7 @@ impl Recipes {
             return Err(Error::invalid_argument(message));
         }
         let (sender, queries) = mpsc::unbounded_channel();
-        let database = timed_database(move |request, limit_ms| {
+        let database = Database::new(move |request, limit_ms| {
             let query = serde_json::json!({ "request": request, "limit_ms": limit_ms }).to_string();
             let (asked, answer) = oneshot::channel();
             drop(sender.send((query, asked)));

@@ -84,9 +84,6 @@ pub trait TaskRef {
     fn token(&self) -> Option<i64>;
 }
 
-#[doc(hidden)]
-pub use TaskRef as InHand;
-
 impl TaskRef for TaskId {
     fn task(&self) -> &TaskId {
         self

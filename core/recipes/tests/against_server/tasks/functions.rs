@@ -139,10 +139,10 @@ async fn assert_cancelled_handler_counts(function: &str) {
     let fixture = Fixture::start();
     let mut setup = ServedQueue::start(&fixture, FUNCTIONS).await;
     let cancelled = submit(&setup.queue, function).await;
-    let Some(WorkerEvent::Assigned(handler)) = setup.worker.next_offer().await else {
+    let Some(WorkerEvent::Assigned(handler)) = setup.worker.host().next_offer().await else {
         panic!("expected an assignment");
     };
-    setup.worker.begin(&handler).await.expect("start the handler");
+    setup.worker.host().begin(&handler).await.expect("start the handler");
     assert!(setup.queue.cancel(&cancelled, "").await.expect("cancel"));
     let registration = format!("{}/workers/w", setup.root);
     loop {
@@ -161,14 +161,14 @@ async fn assert_cancelled_handler_counts(function: &str) {
     let task = submit(&setup.queue, HOOK).await;
     let later = submit(&setup.queue, "mail").await;
     let next_offer = async || loop {
-        if let Some(WorkerEvent::Assigned(offer)) = setup.worker.next_offer().await {
-            setup.worker.begin(&offer).await.expect("start the handler");
+        if let Some(WorkerEvent::Assigned(offer)) = setup.worker.host().next_offer().await {
+            setup.worker.host().begin(&offer).await.expect("start the handler");
             return offer.task;
         }
     };
     assert_eq!(next_offer().await, later);
     assert!(waits_for(&setup.queue, &task).await.contains("limit of 1 running"));
-    setup.worker.free_slot(&handler);
+    setup.worker.host().free_slot(&handler);
     assert_eq!(next_offer().await, task);
 }
 

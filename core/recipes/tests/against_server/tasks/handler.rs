@@ -8,7 +8,7 @@ use futures::FutureExt;
 use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::{
     Assignment, Cause, FailedAttempt, Failure, Functions, MAX_PAYLOAD, MasterEvent, SubmitOptions,
-    TaskId, TaskPlace, TaskQueue, Worker, WorkerOptions,
+    TaskId, TaskQueue, TaskState, Worker, WorkerOptions,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::unconstrained;
@@ -140,7 +140,7 @@ async fn tasks_are_dispatched_by_function_name() {
     let assignment = crate::fixture::next_assignment(&other).await;
     assert_eq!((assignment.payload.as_ref(), assignment.name.as_str()), (&b"plain"[..], ""));
     let status = queue.status(&unknown).await.expect("send the query").expect("find the task");
-    assert_eq!(status.place, TaskPlace::Waiting);
+    assert_eq!(status.place, TaskState::Waiting);
     let abilities = ["paint()".to_owned()];
     let claim = queue.claim_able("painter", &abilities).await.expect("claim a task");
     assert_eq!((&claim.task, claim.name.as_str()), (&unknown, "paint"));
@@ -164,7 +164,7 @@ async fn failure_is_reported_and_kept_in_dead_letter_and_replay() {
     let first = crate::fixture::next_assignment(&w).await;
     let trace = "File \"a.py\", line 1".to_owned();
     let (event, failed) =
-        tokio::join!(w.next_failure(), w.fail_traced(&first, "no", trace.clone()));
+        tokio::join!(w.host().next_failure(), w.fail_traced(&first, "no", trace.clone()));
     failed.expect("fail the attempt");
     let reason = "no".to_owned();
     assert_eq!(event, FailedAttempt { task: task.clone(), attempt: 1, reason, trace });

@@ -259,12 +259,12 @@ async fn replacement_withdraws_an_offer_that_has_not_started() {
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
     let task = queue.submit_with("old".into(), replacing()).await.expect("submit");
-    let Some(WorkerEvent::Assigned(offer)) = worker.next_offer().await else {
+    let Some(WorkerEvent::Assigned(offer)) = worker.host().next_offer().await else {
         panic!("the worker should receive an offer");
     };
     assert_eq!(queue.submit_with("new".into(), replacing()).await.expect("replace"), task);
-    worker.begin(&offer).await.expect_err("the offer has been withdrawn");
-    worker.free_slot(&offer);
+    worker.host().begin(&offer).await.expect_err("the offer has been withdrawn");
+    worker.host().free_slot(&offer);
     let started = loop {
         if let Some(WorkerEvent::Assigned(started)) = worker.next().await {
             break started;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_recipes::{
-    Assignment, Failure, KeyLimit, Schedule, Schedules, SubmitOptions, TaskId, TaskPlace,
-    TaskQueue, Worker, WorkerEvent,
+    Assignment, Failure, KeyLimit, Schedule, Schedules, SubmitOptions, TaskId, TaskQueue,
+    TaskState, Worker, WorkerEvent,
 };
 use tokio::time::Instant;
 
@@ -40,7 +40,7 @@ impl ServedQueue {
         assert_eq!(next_assignment(&self.worker).await.task, later);
         self.worker.complete(&later, Bytes::new()).await.expect("commit the result");
         let status = self.queue.status(task).await.expect("get the status").expect("find the task");
-        assert_eq!(status.place, TaskPlace::Waiting);
+        assert_eq!(status.place, TaskState::Waiting);
         assert!(status.waits_for.starts_with("the task waits for its limit"), "{status:?}");
     }
 }
@@ -167,16 +167,16 @@ async fn cancelled_task_counts_until_its_handler_returns() {
     let reason = "the task waits for its limit of 1 running for key \"acme\"; a cancelled handler \
                   has not returned on worker w";
     assert_eq!(status.waits_for, reason);
-    setup.worker.free_slot(&handler);
+    setup.worker.host().free_slot(&handler);
     assert_eq!(start_next_offer(&setup.worker).await.task, tasks[1]);
 }
 
 /// Starts a task whose slot, unlike with `Worker::next`, stays taken after a revocation.
 async fn start_next_offer(worker: &Worker) -> Assignment {
     loop {
-        let event = worker.next_offer().await.expect("the worker stopped");
+        let event = worker.host().next_offer().await.expect("the worker stopped");
         if let WorkerEvent::Assigned(offer) = event
-            && worker.begin(&offer).await.is_ok()
+            && worker.host().begin(&offer).await.is_ok()
         {
             return offer;
         }
@@ -188,10 +188,10 @@ async fn offer_that_a_worker_returns_uses_no_start() {
     let fixture = Fixture::start();
     let setup = ServedQueue::start(&fixture, &[]).await;
     let task = setup.submit(1, &rate("api", 1, DAY_MS)).await.remove(0);
-    let Some(WorkerEvent::Assigned(offer)) = setup.worker.next_offer().await else {
+    let Some(WorkerEvent::Assigned(offer)) = setup.worker.host().next_offer().await else {
         panic!("expected an offer");
     };
-    setup.worker.free_slot(&offer);
+    setup.worker.host().free_slot(&offer);
     assert_eq!(start_next_offer(&setup.worker).await.task, task);
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use pinfold_client::{Acl, Perms};
 use pinfold_recipes::{
-    Cause, Failure, SubmitOptions, TaskId, TaskOptions, TaskPlace, TaskQueue, TaskStatus, Worker,
+    Cause, Failure, SubmitOptions, TaskId, TaskOptions, TaskQueue, TaskState, TaskStatus, Worker,
     WorkerEvent, WorkerOptions,
 };
 
@@ -32,16 +32,16 @@ async fn status_reports_every_task_state() {
         let expected = TaskStatus { task, place, attempt, worker, setback, waits_for };
         assert_eq!(found, expected);
     };
-    status(TaskPlace::Waiting, 1, "", None).await;
+    status(TaskState::Waiting, 1, "", None).await;
     let claim = queue.claim("w").await.expect("claim a task");
-    status(TaskPlace::Assigned, 1, "w", None).await;
+    status(TaskState::Assigned, 1, "w", None).await;
     claim.fail("no paper").await.expect("fail the attempt");
     let setback = Some((Cause::Failed, "no paper"));
-    status(TaskPlace::Waiting, 2, "", setback).await;
+    status(TaskState::Waiting, 2, "", setback).await;
     let claim = queue.claim("w").await.expect("claim the retry");
-    status(TaskPlace::Assigned, 2, "w", setback).await;
+    status(TaskState::Assigned, 2, "w", setback).await;
     claim.fail(Failure::fatal("no ink")).await.expect("fail the task");
-    status(TaskPlace::Dead, 2, "w", Some((Cause::Failed, "no ink"))).await;
+    status(TaskState::Dead, 2, "w", Some((Cause::Failed, "no ink"))).await;
     let again = queue.replay(&task).await.expect("replay");
     queue
         .claim("w")
@@ -51,7 +51,7 @@ async fn status_reports_every_task_state() {
         .await
         .expect("commit the result");
     let done = queue.status(&again).await.expect("get the status").expect("find the task");
-    assert_eq!((done.place, done.attempt, done.setback), (TaskPlace::Done, 1, None));
+    assert_eq!((done.place, done.attempt, done.setback), (TaskState::Done, 1, None));
     assert_eq!(queue.status(&task).await.expect("get the status"), None);
 }
 
@@ -67,18 +67,18 @@ async fn status_distinguishes_an_offer_from_a_running_task() {
     let status = async || queue.status(&task).await.expect("get the status").expect("find it");
     // On a slow machine, the master can withdraw an offer before the test starts it.
     loop {
-        let event = worker.next_offer().await.expect("the worker stopped");
+        let event = worker.host().next_offer().await.expect("the worker stopped");
         let WorkerEvent::Assigned(offer) = event else { continue };
         let offered = status().await;
-        if worker.begin(&offer).await.is_ok() {
-            assert_eq!(offered.place, TaskPlace::Assigned);
+        if worker.host().begin(&offer).await.is_ok() {
+            assert_eq!(offered.place, TaskState::Assigned);
             assert!(offered.waits_for.contains("not started"), "{offered:?}");
             break;
         }
     }
     wait_for_start_record(&client, &root, "w").await;
     let running = status().await;
-    assert_eq!((running.place, running.waits_for.as_str()), (TaskPlace::Assigned, ""));
+    assert_eq!((running.place, running.waits_for.as_str()), (TaskState::Assigned, ""));
 }
 
 #[tokio::test]

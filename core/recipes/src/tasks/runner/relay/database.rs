@@ -33,18 +33,13 @@ pub(super) struct ListedRow {
     pub(super) max_waiting: Option<u64>,
 }
 
-/// Wraps a function that passes a query and its time limit in milliseconds to a binding, and
-/// returns the binding's answer.
-pub fn timed_database(
-    ask: impl Fn(String, u64) -> BoxFuture<'static, String> + Send + Sync + 'static,
-) -> Database {
-    Database { ask: Arc::new(ask), raised: Arc::default() }
-}
-
 impl Database {
-    /// Wraps a function that passes a query to a binding, and returns the binding's answer.
-    pub fn new(ask: impl Fn(String) -> BoxFuture<'static, String> + Send + Sync + 'static) -> Self {
-        timed_database(move |query, _| ask(query))
+    /// Wraps a function that passes a query and its time limit in milliseconds to a binding, and
+    /// returns the binding's answer.
+    pub fn new(
+        ask: impl Fn(String, u64) -> BoxFuture<'static, String> + Send + Sync + 'static,
+    ) -> Database {
+        Database { ask: Arc::new(ask), raised: Arc::default() }
     }
 
     /// Counts the rows of the outbox.

@@ -7,7 +7,7 @@ use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::{
-    Assignment, Cause, Failure, MasterEvent, SubmitOptions, TaskId, TaskPlace, TaskQueue, Worker,
+    Assignment, Cause, Failure, MasterEvent, SubmitOptions, TaskId, TaskQueue, TaskState, Worker,
     WorkerEvent,
 };
 
@@ -30,7 +30,7 @@ async fn submit(queue: &TaskQueue, count: usize, max_attempts: u32) -> Vec<TaskI
 }
 
 async fn next_offer(worker: &Worker) -> Assignment {
-    match worker.next_offer().await {
+    match worker.host().next_offer().await {
         Some(WorkerEvent::Assigned(offer)) => offer,
         other => panic!("{other:?}"),
     }
@@ -79,7 +79,7 @@ async fn only_started_tasks_of_a_vanished_worker_use_an_attempt() {
     let crashed = start_worker(&session, &root, "w", 3).await;
     let tasks = submit(&queue, 3, 1).await;
     let offers = next_offers(&crashed, 3).await;
-    crashed.begin(&offers[1]).await.expect("start a task");
+    crashed.host().begin(&offers[1]).await.expect("start a task");
     master.stop().await.expect("stop");
     session.close().await.expect("close");
     crashed.stop().await.expect("stop a worker whose client is closed");
@@ -129,7 +129,7 @@ async fn offers_that_are_never_started_go_to_another_worker() {
         wait_for_capacity(&client, &root, worker, 0).await;
     }
     // The workers receive tasks again as soon as they respond.
-    assert_eq!(hung.begin(&ignored).await.expect_err("withdrawn").name(), "CLAIM_LOST");
+    assert_eq!(hung.host().begin(&ignored).await.expect_err("withdrawn").name(), "CLAIM_LOST");
     submit(&queue, 2, 1).await;
     tokio::join!(next_offer(&hung), next_assignment(&deaf));
 }
@@ -195,10 +195,10 @@ async fn starts_and_results_are_batched_and_fail_separately() {
     submit(&queue, 9, 1).await;
     let offers = next_offers(&worker, 9).await;
     assert!(queue.cancel(&offers[0].task, "not needed").await.expect("cancel"));
-    let started = join_all(offers.iter().map(|offer| worker.begin(offer))).await;
+    let started = join_all(offers.iter().map(|offer| worker.host().begin(offer))).await;
     assert_eq!(started.iter().position(Result::is_ok), Some(1));
     assert!(started[1..].iter().all(Result::is_ok), "{started:?}");
-    assert_eq!(worker.next_offer().now_or_never(), None, "an offer should not be revoked");
+    assert_eq!(worker.host().next_offer().now_or_never(), None, "an offer should not be revoked");
     let (_, record) = client.get(&format!("{root}/assign/w")).await.expect("read the record");
     assert_eq!(record.version, 1, "one write should record all starts");
 
@@ -231,10 +231,10 @@ async fn start_survives_a_lost_reply() {
     let task = submit(&queue, 1, 1).await.remove(0);
     let offer = next_offer(&worker).await;
     proxy.cut_after(MULTI);
-    worker.begin(&offer).await.expect("start the task");
+    worker.host().begin(&offer).await.expect("start the task");
     assert!(proxy.was_cut());
-    worker.begin(&offer).await.expect_err("a task should start only once");
-    assert_eq!(worker.next_offer().now_or_never(), None);
+    worker.host().begin(&offer).await.expect_err("a task should start only once");
+    assert_eq!(worker.host().next_offer().now_or_never(), None);
     session.close().await.expect("close");
     assert!(queue.result(&task).await.expect("get the dead letter").result.is_err());
 }
@@ -249,26 +249,26 @@ async fn revoked_handler_keeps_its_slot_until_it_returns() {
     let worker = start_worker(&client, &root, "w", 1).await;
     let tasks = submit(&queue, 2, 1).await;
     let running = next_offer(&worker).await;
-    worker.begin(&running).await.expect("start the task");
+    worker.host().begin(&running).await.expect("start the task");
     assert!(queue.cancel(&running.task, "not needed").await.expect("cancel"));
-    let revoked = worker.next_offer().await;
+    let revoked = worker.host().next_offer().await;
     assert!(matches!(revoked, Some(WorkerEvent::Revoked { cause: Cause::Cancelled, .. })));
     let blocked = async {
         wait_for_capacity(&client, &root, "w", 0).await;
         let place =
             async || queue.status(&tasks[1]).await.expect("query").map(|status| status.place);
-        while place().await != Some(TaskPlace::Waiting) {}
+        while place().await != Some(TaskState::Waiting) {}
     };
     tokio::select! {
-        event = worker.next_offer() => panic!("{event:?}"),
+        event = worker.host().next_offer() => panic!("{event:?}"),
         () = blocked => {}
     }
     // A new registration does not free the slot either.
     client.delete(&format!("{root}/workers/w"), -1).await.expect("delete the registration");
-    assert_eq!(worker.next_offer().await, Some(WorkerEvent::SessionLost));
-    assert_eq!(worker.next_offer().await, Some(WorkerEvent::SessionRenewed));
+    assert_eq!(worker.host().next_offer().await, Some(WorkerEvent::SessionLost));
+    assert_eq!(worker.host().next_offer().await, Some(WorkerEvent::SessionRenewed));
     wait_for_capacity(&client, &root, "w", 0).await;
-    worker.free_slot(&running);
+    worker.host().free_slot(&running);
     let next = next_offer(&worker).await;
     assert_eq!((&next.task, next.attempt), (&tasks[1], 1));
 }

@@ -22,15 +22,15 @@ async fn suspect_stays_one_on_another_worker() {
     let queue = TaskQueue::new(client.clone(), &root);
     queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     let task = next_assignment(&first).await;
-    assert!(!first.terms(&task).expect("held").is_suspect);
+    assert!(!first.host().terms(&task).expect("held").is_suspect);
 
-    first.set_capacity(0);
-    first.suspect(&task);
+    first.host().set_capacity(0);
+    first.host().suspect(&task);
     first.release(&task).await.expect("release");
-    second.set_capacity(1);
+    second.host().set_capacity(1);
     let task = next_assignment(&second).await;
     assert_eq!(task.attempt, 1);
-    assert!(second.terms(&task).expect("held").is_suspect);
+    assert!(second.host().terms(&task).expect("held").is_suspect);
 }
 
 #[tokio::test]
@@ -49,12 +49,12 @@ async fn reported_timeout_uses_an_attempt_without_draining_the_worker() {
     };
     let id = queue.submit(Bytes::new(), options).await.expect("submit");
     let task = next_assignment(&worker).await;
-    let terms = worker.terms(&task).expect("held");
+    let terms = worker.host().terms(&task).expect("held");
     assert_eq!((terms.time_limit, terms.is_last), (Some(Duration::from_secs(15)), false));
     worker.host().time_out(&task, "late".to_owned()).await.expect("time out");
 
     let task = next_assignment(&worker).await;
-    let terms = worker.terms(&task).expect("held");
+    let terms = worker.host().terms(&task).expect("held");
     assert!(terms.is_last && !terms.is_suspect);
     let (record, _) = client.get(&format!("{root}/assign/w/{id}")).await.expect("assignment");
     assert!(!String::from_utf8_lossy(&record).contains("apart"), "{record:?}");
@@ -70,7 +70,7 @@ async fn tasks_that_need_a_process_leave_the_other_slots_to_those_that_share() {
     let options = WorkerOptions::new("w", 0).with_functions(["async", "blocking"]);
     let worker = Worker::start(&client, &root, options).await.expect("start");
     worker.host().set_exclusive_capacity(1, ["blocking".to_owned()].iter());
-    worker.set_capacity(8);
+    worker.host().set_capacity(8);
     let queue = TaskQueue::new(client.clone(), &root);
     let submit = async |options| queue.submit_with(Bytes::new(), options).await.expect("submit");
     let once = TaskOptions::new().name("async").max_attempts(1);
@@ -87,7 +87,7 @@ async fn tasks_that_need_a_process_leave_the_other_slots_to_those_that_share() {
         let sharing = submit(once.clone().share_last_attempt(true)).await;
         let task = next_assignment(&worker).await;
         assert_eq!(task.task, sharing);
-        assert!(!worker.terms(&task).expect("held").needs_own_process);
+        assert!(!worker.host().terms(&task).expect("held").needs_own_process);
         master.stop().await.expect("stop");
     }
     assert_eq!(running[0].task, first);
@@ -108,7 +108,7 @@ async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
     let id = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     let first = next_assignment(&worker).await;
     assert!(worker.host().interrupt_handlers("stopping"));
-    let event = worker.next_offer().await;
+    let event = worker.host().next_offer().await;
     assert!(matches!(event, Some(WorkerEvent::Revoked { token, .. }) if token == first.token));
 
     // The next task overtakes the interrupted one, whose slot is still taken.
@@ -117,7 +117,7 @@ async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
     assert_eq!(overtaking.task, other);
     let (_, stat) = client.get(&format!("{root}/assign/w/{id}")).await.expect("assignment");
     assert_eq!(stat.czxid, first.token);
-    worker.free_slot(&first);
+    worker.host().free_slot(&first);
     let again = next_assignment(&worker).await;
     assert_eq!((again.task, again.attempt), (id, 1));
 }
@@ -144,7 +144,7 @@ async fn last_attempt_is_revoked_only_when_a_server_reports_the_expiry() {
     assert!(matches!(event, Some(WorkerEvent::Revoked { task, .. }) if task == first.task));
     let (_, cause) = queue.result_with_cause(&last.task).await.expect("dead letter");
     assert_eq!(cause, Some(Cause::Vanished));
-    assert!(worker.host().is_in_outage() && worker.terms(&last).is_some());
+    assert!(worker.host().is_in_outage() && worker.host().terms(&last).is_some());
     proxy.open();
     let event = worker.next().await;
     assert!(matches!(event, Some(WorkerEvent::Revoked { task, .. }) if task == last.task));
