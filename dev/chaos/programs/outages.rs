@@ -9,7 +9,7 @@ use bytes::Bytes;
 use pinfold_client::{Client, Error, Options};
 use pinfold_recipes::{
     Assignment, Counter, Failure, Group, LeaderElection, Lock, Master, MasterOptions, Membership,
-    NodeMode, Partitioner, PersistentNode, Queue, SubmitOptions, TaskQueue, TreeCache, Worker,
+    NodeMode, Partitioner, PersistentNode, Queue, TaskOptions, TaskQueue, TreeCache, Worker,
     WorkerOptions, ensure_path,
 };
 use tokio::time::{sleep, timeout};
@@ -131,7 +131,7 @@ impl Recipes {
     }
 
     async fn work(&self, text: &Bytes) -> Result<bool, Error> {
-        let task = self.tasks.submit(text.clone(), SubmitOptions::default()).await?;
+        let task = self.tasks.submit_with(text.clone(), TaskOptions::new()).await?;
         let result = with_timeout(self.tasks.result(&task)).await?;
         Ok(result.is_some_and(|result| result.result.as_ref() == Ok(text)))
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use pinfold_client::{Acl, Client, Options};
 use pinfold_recipes::{
-    Cause, KeyLimit, Master, MasterOptions, SubmitOptions, TaskId, TaskQueue, Worker, WorkerEvent,
+    Cause, KeyLimit, Master, MasterOptions, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent,
     WorkerOptions,
 };
 use pinfold_server::Server;
@@ -80,8 +80,8 @@ async fn wait_for_reason(server: &Server, task: &TaskId, expected: &str) {
     }
 }
 
-fn named(name: &str) -> SubmitOptions {
-    SubmitOptions { name: Some(name.to_owned()), ..SubmitOptions::default() }
+fn named(name: &str) -> TaskOptions {
+    TaskOptions::new().name(name)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -90,7 +90,7 @@ async fn queue_is_hidden_from_callers_that_its_acl_excludes() {
     let ann = connect(&server, ANN).await;
     let anyone = connect(&server, None).await;
     let submit = async |client: &Client, root: &str, payload: &'static str| {
-        TaskQueue::new(client.clone(), root).submit(payload.into(), named("f")).await.unwrap()
+        TaskQueue::new(client.clone(), root).submit_with(payload.into(), named("f")).await.unwrap()
     };
     let task = submit(&ann, "/private", "classified").await;
     submit(&anyone, "/hidden/open", "public").await;
@@ -138,8 +138,8 @@ async fn actions_follow_the_recipes_and_keep_the_acl_of_the_queue() {
     let server = serve(&[]);
     let ann = connect(&server, ANN).await;
     let queue = TaskQueue::new(ann.clone(), "/jobs");
-    let options = SubmitOptions { key: Some("order-1".to_owned()), ..named("f") };
-    let task = queue.submit("payload".into(), options.clone()).await.unwrap();
+    let options = named("f").key("order-1");
+    let task = queue.submit_with("payload".into(), options.clone()).await.unwrap();
     let on = |action: &str, task: &TaskId| {
         let tasks = [task.as_str()];
         json!({ "path": "/jobs", "action": action, "tasks": tasks })
@@ -160,7 +160,7 @@ async fn actions_follow_the_recipes_and_keep_the_acl_of_the_queue() {
 
     act(&server, on("retry", &task));
     assert_eq!(call(&server, SUPER, "queue-action", Some(on("retry", &task))).0, 404);
-    let retried = queue.submit("again".into(), options).await.unwrap();
+    let retried = queue.submit_with("again".into(), options).await.unwrap();
     assert_eq!(details(&server, &retried)["payload"]["text"], "payload", "the key has moved");
     assert_private(format!("/jobs/tasks/{retried}")).await;
 
@@ -182,7 +182,7 @@ async fn administrator_cannot_change_a_queue_that_its_acl_protects() {
     let ann = connect(&server, ANN).await;
     let operator = connect(&server, Some("ops:pw")).await;
     let queue = TaskQueue::new(ann.clone(), "/jobs");
-    let task = queue.submit("payload".into(), named("f")).await.unwrap();
+    let task = queue.submit_with("payload".into(), named("f")).await.unwrap();
     operator.set_acl("/", &Acl::creator_all(), -1).await.unwrap();
     let readable = [Acl::creator_all(), Acl::read_unsafe()].concat();
     for path in ["", "/master", "/workers", "/tasks", "/assign", "/results", "/dead"] {
@@ -221,16 +221,17 @@ async fn task_page_follows_a_task_from_each_wait_to_its_result() {
     let server = serve(&[]);
     let client = connect(&server, None).await;
     let queue = TaskQueue::new(client.clone(), "/jobs");
-    let submit = async |options| queue.submit(r#"{"args":[1,2]}"#.into(), options).await.unwrap();
+    let submit =
+        async |options| queue.submit_with(r#"{"args":[1,2]}"#.into(), options).await.unwrap();
     let limit = KeyLimit { key: "acme".to_owned(), max_running: 1, ..KeyLimit::default() };
-    let first = submit(named("add").with_limit(limit.clone())).await;
+    let first = submit(named("add").limit(limit.clone())).await;
     wait_for_reason(&server, &first, "no worker is registered").await;
     let options =
         WorkerOptions { abilities: vec!["add()".to_owned()], ..WorkerOptions::new("w", 1) };
     let worker = Worker::start(&client, "/jobs", options).await.unwrap();
     wait_for_reason(&server, &first, "no master is running").await;
     wait_for_reason(&server, &submit(named("mail")).await, "no worker has the function mail").await;
-    let delayed = submit(SubmitOptions { delay_ms: 3_600_000, ..named("add") }).await;
+    let delayed = submit(named("add").delay(Duration::from_secs(3_600))).await;
     wait_for_reason(&server, &delayed, "not due yet").await;
     assert_eq!(details(&server, &delayed)["wait"]["message"], "the job is not due yet");
     let unserved = details(&server, &submit(named("end the task")).await);
@@ -241,11 +242,11 @@ async fn task_page_follows_a_task_from_each_wait_to_its_result() {
     worker.progress(&running, b"0.5").await.unwrap();
     let shown = details(&server, &first);
     assert_eq!((&shown["progress"]["text"], &shown["wait"]), (&json!("0.5"), &Value::Null));
-    let limited = submit(named("add").with_limit(limit)).await;
+    let limited = submit(named("add").limit(limit)).await;
     wait_for_reason(&server, &limited, r#"its limit of 1 running for key "acme""#).await;
     // The master may offer a busy worker some tasks in advance, so look at the last of many.
     let batch = (0..100).map(|_| ("{}".into(), named("add"))).collect();
-    let last = queue.submit_batch(batch).await.unwrap().pop().unwrap();
+    let last = queue.submit_batch_with(batch).await.unwrap().pop().unwrap();
     wait_for_reason(&server, &last, "every worker that can run the task is busy").await;
     act(&server, json!({ "path": "/jobs", "action": "pause_worker", "name": "w" }));
     wait_for_reason(&server, &last, "every worker that can run the task is paused").await;

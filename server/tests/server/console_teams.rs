@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
+use std::time::Duration;
 
 use pinfold_client::{Acl, AddWatchMode, Client, CreateMode, Id, Options, Perms, Stat};
-use pinfold_recipes::{Failure, Schedule, Schedules, SubmitOptions, TaskQueue};
+use pinfold_recipes::{Failure, ScheduleDefinition, Schedules, TaskOptions, TaskQueue};
 use pinfold_server::Server;
 use pinfold_state::acl::digest_id;
 use pinfold_testkit::certificates::{Authority, Issued, write};
@@ -110,19 +111,19 @@ async fn create(client: &Client, path: &str, acl: &[Acl]) {
 /// Creates a queue with a failed job, a result, a waiting job, a delayed job and a schedule.
 async fn fill_queue(client: &Client, root: &str, text: &'static str) {
     let queue = TaskQueue::new(client.clone(), root);
-    let options = SubmitOptions { name: Some("send".to_owned()), ..SubmitOptions::default() };
+    let options = TaskOptions::new().name("send");
     let payload = json!({ "args": [text] }).to_string();
-    let submit = async || queue.submit(payload.clone().into(), options.clone()).await.unwrap();
+    let submit = async || queue.submit_with(payload.clone().into(), options.clone()).await.unwrap();
     let claim = async || queue.claim_able("w", &["send()".to_owned()]).await.unwrap();
     assert_eq!(submit().await.as_str(), FAILED);
     claim().await.fail(Failure::fatal(text)).await.unwrap();
     submit().await;
     claim().await.complete(text.into()).await.unwrap();
     assert_eq!(submit().await.as_str(), WAITING);
-    let delayed = SubmitOptions { delay_ms: 3_600_000, ..options.clone() };
-    queue.submit(payload.clone().into(), delayed).await.unwrap();
-    let daily = Schedule::every(86_400_000, text);
-    Schedules::new(client.clone(), root).add("daily", &daily).await.unwrap();
+    let delayed = options.clone().delay(Duration::from_secs(3_600));
+    queue.submit_with(payload.clone().into(), delayed).await.unwrap();
+    let daily = ScheduleDefinition::every("daily", Duration::from_hours(24)).payload(text);
+    Schedules::new(client.clone(), root).add(&daily).await.unwrap();
     // Dropping the queue deletes its ephemeral znodes in the background.
     drop(queue);
     for parent in ["workers", "submitters"].map(|name| format!("{root}/{name}")) {

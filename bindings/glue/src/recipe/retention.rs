@@ -66,7 +66,7 @@ pub(super) fn dead_letter(letter: DeadLetter) -> Record {
         ("reason", Field::Text(letter.reason)),
         ("ended_ms", Field::Long(letter.ended_ms)),
         ("payload", Field::Bytes(letter.payload)),
-        ("name", Field::Text(letter.options.name.unwrap_or_default())),
+        ("name", Field::Text(letter.options.get_name().unwrap_or_default().to_owned())),
         ("trace", Field::Text(letter.trace)),
     ])
 }

@@ -32,10 +32,10 @@ impl Recipes {
                     from_json(call.text("schedules")?.as_bytes())?;
                 schedules.declare_definitions(&call.strings("tasks")?, &declared).await?;
             }
-            "add" => schedules.add_definition(&definition(name, &mut call)?).await?,
+            "add" => schedules.add(&definition(name, &mut call)?).await?,
             "add_skip_overlap" => {
                 let definition = definition(name, &mut call)?.overlap(Overlap::Skip);
-                schedules.add_definition(&definition).await?;
+                schedules.add(&definition).await?;
             }
             "add_undeclared" => schedules.add_undeclared(&json_definition(&mut call)?).await?,
             "remove_undeclared" => {
@@ -80,12 +80,14 @@ pub(super) fn descriptions(schedules: &[ScheduleInfo]) -> Value {
 
 fn record(status: ScheduleStatus) -> Record {
     let ScheduleStatus { name, schedule, is_paused, last_ms, next_ms } = status;
-    let (cron, zone, every_ms) = match schedule.timing {
+    let (cron, zone, every_ms) = match schedule.get_timing().clone() {
         Timing::Cron { cron, zone } => (cron, zone, 0),
         Timing::Every { every_ms } => (String::new(), String::new(), every_ms),
     };
-    let missed =
-        MISSED_POLICIES.iter().position(|policy| *policy == schedule.missed).unwrap_or_default();
+    let missed = MISSED_POLICIES
+        .iter()
+        .position(|policy| *policy == schedule.get_missed())
+        .unwrap_or_default();
     Record::new([
         ("name", Field::Text(name)),
         ("cron", Field::Text(cron)),
@@ -95,6 +97,6 @@ fn record(status: ScheduleStatus) -> Record {
         ("is_paused", Field::Bool(is_paused)),
         ("last_ms", Field::Long(last_ms.unwrap_or_default())),
         ("next_ms", Field::Long(next_ms.unwrap_or_default())),
-        ("payload", Field::Bytes(schedule.payload)),
+        ("payload", Field::Bytes(schedule.get_payload().clone())),
     ])
 }

@@ -427,8 +427,7 @@ impl TaskBackoff {
 /// The start-to-close timeout for task records that do not specify one: 30 minutes, in
 /// milliseconds.
 ///
-/// This does not apply to tasks submitted with [`crate::SubmitOptions`], whose default of 0 means
-/// no limit.
+/// This does not apply to tasks submitted with [`crate::TaskOptions`], whose default is no limit.
 pub const DEFAULT_START_TO_CLOSE_MS: u64 = 30 * 60 * 1_000;
 
 /// The timeouts of one attempt in milliseconds, where 0 means no limit.

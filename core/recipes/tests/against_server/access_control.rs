@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{InvalidAcl, NoAuth};
@@ -9,7 +10,7 @@ use pinfold_client::{Acl, AddWatchMode, Client, CreateMode, EventKind, MultiOp, 
 use pinfold_recipes::{
     AppHost, Barrier, Counter, DoubleBarrier, Failure, Group, KeyLimit, LeaderElection, Lock,
     LockingQueue, NodeMode, Partitioner, PersistentNode, PriorityQueue, Queue, ReadWriteLock,
-    Schedule, Schedules, Semaphore, SubmitOptions, TaskQueue, advance_sequences, copy_tree,
+    ScheduleDefinition, Schedules, Semaphore, TaskOptions, TaskQueue, advance_sequences, copy_tree,
     ensure_path,
 };
 use pinfold_server::embedded::Server;
@@ -82,22 +83,21 @@ async fn use_task_recipes(submitter: &Client, master: &Client, worker: &Client) 
     let queue = TaskQueue::new(submitter.clone(), "/team/jobs");
     let master = start_master(master, "/team/jobs", "m").await;
     let assigned = start_worker(worker, "/team/jobs", "w", 1).await;
-    let submit = |options| queue.submit(Bytes::new(), options);
-    let keyed = SubmitOptions { key: Some("key".into()), ..SubmitOptions::default() };
+    let submit = |options| queue.submit_with(Bytes::new(), options);
+    let keyed = TaskOptions::new().key("key");
     let limit = KeyLimit { key: "api".into(), max_running: 0, max_starts: 9, period_ms: 3_600_000 };
-    submit(keyed.with_limit(limit)).await.unwrap();
+    submit(keyed.limit(limit)).await.unwrap();
     assigned.complete(&next_assignment(&assigned).await, Bytes::new()).await.unwrap();
-    let failed =
-        submit(SubmitOptions { initial_backoff_ms: 0, ..Default::default() }).await.unwrap();
+    let failed = submit(TaskOptions::new().initial_backoff(Duration::ZERO)).await.unwrap();
     assigned.fail(&next_assignment(&assigned).await, "retry").await.unwrap();
     assigned.fail(&next_assignment(&assigned).await, Failure::fatal("no")).await.unwrap();
     let replayed = queue.replay(&failed).await.unwrap();
     assigned.progress(&next_assignment(&assigned).await, b"half").await.unwrap();
     queue.progress(&replayed).next().await.unwrap().unwrap();
-    let delayed = SubmitOptions { delay_ms: 3_600_000, ..SubmitOptions::default() };
+    let delayed = TaskOptions::new().delay(Duration::from_secs(3_600));
     assert!(queue.cancel(&submit(delayed).await.unwrap(), "unneeded").await.unwrap());
     let schedules = Schedules::new(submitter.clone(), "/team/jobs");
-    schedules.add("hourly", &Schedule::every(3_600_000, "")).await.unwrap();
+    schedules.add(&ScheduleDefinition::every("hourly", Duration::from_secs(3_600))).await.unwrap();
     schedules.run("hourly").await.unwrap();
     queue.metrics().await.unwrap();
     queue.pause_worker("w").await.unwrap();
@@ -236,8 +236,8 @@ async fn client_that_cannot_inherit_the_acl_keeps_working_and_warns() {
         let acl = [owner.clone(), Acl { perms, ..web.clone() }];
         operator.create(&path, "", CreateMode::Persistent, &acl).await.unwrap();
         let queue = TaskQueue::new(client.clone(), &format!("{path}{below}"));
-        let keyed = SubmitOptions { key: Some("key".into()), ..SubmitOptions::default() };
-        let task = queue.submit(Bytes::new(), keyed).await.unwrap();
+        let keyed = TaskOptions::new().key("key");
+        let task = queue.submit_with(Bytes::new(), keyed).await.unwrap();
         queue.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
         assert!(queue.result(&task).await.unwrap().result.is_ok());
         warnings.wait_for(reason).await;
@@ -254,7 +254,7 @@ async fn reads_create_no_queue() {
     assert_eq!(queue.forget_results(std::time::Duration::ZERO).await.unwrap(), 0);
     assert_eq!(client.exists("/jobs").await.unwrap(), None);
 
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.unwrap();
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap();
     queue.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
     assert_eq!(results.next().await.unwrap().unwrap().task, task);
 }

@@ -1,9 +1,11 @@
 //! Tests with foreign znodes under a task queue's root, and with requests that the server rejects.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options};
 use pinfold_recipes::{
-    Cause, MAX_PAYLOAD, MasterEvent, SubmitOptions, TaskId, TaskQueue, Worker, WorkerOptions,
+    Cause, MAX_PAYLOAD, MasterEvent, TaskId, TaskOptions, TaskQueue, Worker, WorkerOptions,
 };
 use pinfold_server::embedded::Server;
 
@@ -19,12 +21,8 @@ fn body(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-fn without_backoff(max_attempts: u32) -> SubmitOptions {
-    SubmitOptions {
-        initial_backoff_ms: 0,
-        max_attempts: Some(max_attempts),
-        ..SubmitOptions::default()
-    }
+fn without_backoff(max_attempts: u32) -> TaskOptions {
+    TaskOptions::new().initial_backoff(Duration::ZERO).max_attempts(max_attempts)
 }
 
 async fn create(client: &Client, path: &str, data: &'static str) {
@@ -41,7 +39,7 @@ async fn set_permissions(client: &Client, path: &str, perms: i32) {
 /// Creates a task queue at `root` and adds foreign znodes to it.
 async fn queue_with_foreign_znodes(client: &Client, root: &str) -> TaskQueue {
     let queue = TaskQueue::new(client.clone(), root);
-    let task = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     assert!(queue.cancel(&task, "not needed").await.unwrap());
     let foreign = [
         ("notes", "hello"),
@@ -73,7 +71,7 @@ async fn masters_and_workers_ignore_foreign_znodes() {
     wait_until_elected(&leader).await;
     let w = spawn_echo_worker(start_worker(&fixture.client().await, &root, "w", 4).await);
     for text in ["one", "two", "three"] {
-        let task = queue.submit(body(text), without_backoff(1)).await.unwrap();
+        let task = queue.submit_with(body(text), without_backoff(1)).await.unwrap();
         assert_eq!(queue.result(&task).await.unwrap().result, Ok(body(text)));
     }
     // The malformed assignment of the missing worker becomes a dead letter.
@@ -99,7 +97,7 @@ async fn claims_ignore_foreign_znodes() {
     create(&client, &format!("{root}/tasks/t-0000000003"), "what").await;
     create(&client, &format!("{root}/tasks/t-0000000004"), "{\"attempt\":1}\n").await;
     create(&client, &format!("{root}/tasks/t-0000000004/child"), "").await;
-    let task = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let claim = queue.claim("w").await.unwrap();
     assert_eq!(claim.task, task);
     claim.complete(Bytes::new()).await.unwrap();
@@ -125,7 +123,7 @@ async fn worker_dead_letters_a_malformed_assignment_and_continues() {
     let result = queue.result(&malformed).await.unwrap();
     assert!(result.result.unwrap_err().starts_with("not a record"));
     let _leader = start_master(&client, &root, "m").await;
-    let task = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     assert_eq!(next_assignment(&w).await.task, task);
 }
 
@@ -140,7 +138,7 @@ async fn forbidden_root_error_includes_the_path() {
     let stranger = fixture.client().await;
     let queue = TaskQueue::new(stranger.clone(), &root);
     let refused = [
-        queue.submit(body("p"), without_backoff(1)).await.unwrap_err(),
+        queue.submit_with(body("p"), without_backoff(1)).await.unwrap_err(),
         queue.claim("w").await.unwrap_err(),
         Worker::start(&stranger, &root, WorkerOptions::new("w", 1)).await.unwrap_err(),
     ];
@@ -151,7 +149,7 @@ async fn forbidden_root_error_includes_the_path() {
     }
     // Once the queue's znodes exist, a client can use them without permission to create them.
     owner.set_acl(&root, &Acl::open_unsafe(), -1).await.unwrap();
-    TaskQueue::new(owner.clone(), &root).submit(body("p"), without_backoff(1)).await.unwrap();
+    TaskQueue::new(owner.clone(), &root).submit_with(body("p"), without_backoff(1)).await.unwrap();
     set_permissions(&owner, &root, READ).await;
     assert_eq!(queue.claim("w").await.unwrap().payload, "p");
 }
@@ -166,7 +164,7 @@ async fn task_can_be_failed_after_its_result_is_rejected() {
     let w = start_worker(&fixture.client().await, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     set_permissions(&client, &format!("{root}/results"), READ + ADMIN).await;
-    let task = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let held = next_assignment(&w).await;
     let error = w.complete(&held, body("r")).await.unwrap_err();
     assert_eq!((error.name(), error.path()), ("NO_AUTH", Some(&*format!("{root}/results/{task}"))));
@@ -182,14 +180,14 @@ async fn task_can_be_failed_after_its_result_is_rejected() {
     // server's error as its reason.
     let claims = TaskQueue::new(fixture.client().await, &root);
     w.stop().await.unwrap();
-    let task = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let claim = claims.claim("c").await.unwrap();
     claim.complete(body("r")).await.unwrap_err();
     drop(claim);
     let reason = queue.result(&task).await.unwrap().result.unwrap_err();
     assert!(reason.contains(&format!("{root}/results/{task}")), "{reason}");
     set_permissions(&client, &format!("{root}/results"), ALL).await;
-    let task = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let claim = claims.claim("c").await.unwrap();
     claim.complete(body("r")).await.unwrap();
     assert!(queue.result(&task).await.unwrap().result.is_ok());
@@ -201,9 +199,9 @@ async fn unreadable_task_does_not_block_other_tasks() {
     let root = fixture.root("app");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let first = queue.submit(body("secret"), without_backoff(1)).await.unwrap();
+    let first = queue.submit_with(body("secret"), without_backoff(1)).await.unwrap();
     set_permissions(&client, &format!("{root}/tasks/{first}"), ALL - READ).await;
-    let second = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let second = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let leader = start_master(&client, &root, "m").await;
     let w = start_worker(&fixture.client().await, &root, "w", 4).await;
     let held = next_assignment(&w).await;
@@ -218,7 +216,7 @@ async fn unreadable_task_does_not_block_other_tasks() {
     }
     w.stop().await.unwrap();
     leader.stop().await.unwrap();
-    let third = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let third = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     assert_eq!(queue.claim("c").await.unwrap().task, third);
 }
 
@@ -244,7 +242,7 @@ async fn unreadable_znodes_are_skipped() {
     let root = fixture.root("app");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let first = queue.submit(body("first"), without_backoff(1)).await.unwrap();
+    let first = queue.submit_with(body("first"), without_backoff(1)).await.unwrap();
     let owner = fixture.client().await;
     owner.add_auth("digest", "owner:secret").await.unwrap();
     create(&client, &format!("{root}/assign/gone"), "").await;
@@ -267,7 +265,7 @@ async fn unreadable_znodes_are_skipped() {
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
     let w = spawn_echo_worker(start_worker(&fixture.client().await, &root, "w", 4).await);
-    let next = queue.submit(body("next"), without_backoff(1)).await.unwrap();
+    let next = queue.submit_with(body("next"), without_backoff(1)).await.unwrap();
     for (task, result) in [(&first, "first"), (&next, "next")] {
         assert_eq!(queue.result(task).await.unwrap().result, Ok(body(result)));
     }
@@ -287,7 +285,7 @@ async fn task_can_be_completed_when_the_znode_quota_is_full() {
     let server = builder.start().unwrap();
     let client = Client::connect(Options::new(server.address())).await.unwrap();
     let queue = TaskQueue::new(client.clone(), "/app");
-    let task = queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let claim = queue.claim("w").await.unwrap();
     let count = client.get_all_children_number("/app").await.unwrap() + 1;
     let limits = format!("count=-1,bytes=-1=;countHardLimit={count}");
@@ -308,7 +306,7 @@ async fn claim_without_permission_returns_no_auth() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    queue.submit(body("p"), without_backoff(1)).await.unwrap();
+    queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     set_permissions(&client, &format!("{root}/tasks"), READ | ADMIN).await;
     let error = queue.claim("w").await.unwrap_err();
     assert_eq!(error.name(), "NO_AUTH");
@@ -325,11 +323,11 @@ async fn immovable_tasks_do_not_block_other_tasks() {
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let needs = vec!["gpu".to_owned()];
-    let late = SubmitOptions { schedule_to_start_ms: 1, needs, ..without_backoff(1) };
-    let late = queue.submit(body("late"), late).await.unwrap();
+    let late = without_backoff(1).schedule_to_start(Duration::from_millis(1)).needs(needs);
+    let late = queue.submit_with(body("late"), late).await.unwrap();
     set_permissions(&client, &format!("{root}/dead"), READ | ADMIN).await;
-    let stuck = queue.submit(body("stuck"), without_backoff(1)).await.unwrap();
-    let orphaned = queue.submit(body("left"), without_backoff(2)).await.unwrap();
+    let stuck = queue.submit_with(body("stuck"), without_backoff(1)).await.unwrap();
+    let orphaned = queue.submit_with(body("left"), without_backoff(2)).await.unwrap();
     // A worker claims both tasks and disappears. One of its assignments has a foreign child.
     let gone = fixture.client().await;
     let elsewhere = TaskQueue::new(gone.clone(), &root);

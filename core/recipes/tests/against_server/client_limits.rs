@@ -6,8 +6,8 @@ use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, Options, Perms};
 use pinfold_recipes::inspect::JobReader;
 use pinfold_recipes::{
-    Group, Lock, Queue, SubmitOptions, TaskId, TaskOptions, TaskQueue, TaskState, TreeCache,
-    copy_tree, delete_tree, ensure_path, max_payload,
+    Group, Lock, Queue, TaskId, TaskOptions, TaskQueue, TaskState, TreeCache, copy_tree,
+    delete_tree, ensure_path, max_payload,
 };
 use pinfold_server::embedded::Server;
 
@@ -142,7 +142,7 @@ async fn claims_continue_after_payloads_larger_than_their_cache() {
     let options = Options { max_request: 16 << 20, ..Options::new(server.address()) };
     let queue = TaskQueue::new(Client::connect(options).await.unwrap(), "/jobs");
     for size in [10 << 20, 1] {
-        queue.submit(vec![7; size].into(), SubmitOptions::default()).await.unwrap();
+        queue.submit_with(vec![7; size].into(), TaskOptions::new()).await.unwrap();
         let claim = queue.claim("w").await.unwrap();
         assert_eq!(claim.payload.len(), size);
         claim.complete(Bytes::new()).await.unwrap();
@@ -156,7 +156,7 @@ async fn payload_limit_follows_max_request() {
     let client = Client::connect(options).await.unwrap();
     let queue = TaskQueue::new(client.clone(), "/jobs");
     let limit = max_payload(&client);
-    let submit = |size| queue.submit(vec![7; size].into(), SubmitOptions::default());
+    let submit = |size| queue.submit_with(vec![7; size].into(), TaskOptions::new());
     assert_eq!(submit(limit + 1).await.unwrap_err().name(), "INVALID_ARGUMENT");
     submit(limit).await.unwrap();
     assert_eq!(queue.claim("w").await.unwrap().payload.len(), 2_048_577);

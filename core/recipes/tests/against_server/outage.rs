@@ -7,7 +7,7 @@ use bytes::Bytes;
 use pinfold_client::{Client, Options, SessionState};
 use pinfold_recipes::{
     CacheEvent, Counter, Group, GroupEvent, LeaderElection, Lock, PartitionEvent, Partitioner,
-    Queue, SubmitOptions, TaskQueue, TreeCache,
+    Queue, TaskOptions, TaskQueue, TreeCache,
 };
 use pinfold_server::embedded::Server;
 use pinfold_testkit::ensemble::Ensemble;
@@ -96,7 +96,7 @@ async fn later_calls_use_the_new_session() {
     let counter = Counter::new(client.clone(), &path("n"));
     let queue = Queue::new(client.clone(), &path("q"));
     let tasks = TaskQueue::new(client.clone(), &path("tasks"));
-    tasks.submit("first".into(), SubmitOptions::default()).await.unwrap();
+    tasks.submit_with("first".into(), TaskOptions::new()).await.unwrap();
     let hold = lock.acquire("first".into()).await.unwrap();
     counter.add(1).await.unwrap();
     queue.put("item").await.unwrap();
@@ -108,7 +108,7 @@ async fn later_calls_use_the_new_session() {
     assert!(again.token() > hold.token());
     assert_eq!(counter.add(1).await.unwrap(), 2);
     assert_eq!(queue.take().await.unwrap().data, "item");
-    tasks.submit("second".into(), SubmitOptions::default()).await.unwrap();
+    tasks.submit_with("second".into(), TaskOptions::new()).await.unwrap();
     assert_eq!(tasks.counts().await.unwrap().waiting, 2);
     let claim = tasks.claim("w").await.unwrap();
     claim.complete(Bytes::new()).await.unwrap();

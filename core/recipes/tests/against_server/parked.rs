@@ -69,7 +69,7 @@ impl Scene {
     /// Returns the schedules of a queue that has the schedule `daily`.
     async fn schedules(&self) -> Result<Schedules, Error> {
         let schedules = Schedules::new(self.client.clone(), &self.root);
-        schedules.add_definition(&daily()).await?;
+        schedules.add(&daily()).await?;
         Ok(schedules)
     }
 
@@ -220,11 +220,11 @@ const CASES: &[(&str, Case)] = cases! {
     }
     "Schedules::add" => |scene| {
         let schedules = scene.schedules().await?;
-        scene.park(schedules.add_definition(&daily()), schedules.pause("daily")).await
+        scene.park(schedules.add(&daily()), schedules.pause("daily")).await
     }
     "Schedules::remove" => |scene| {
         let schedules = scene.schedules().await?;
-        scene.park(schedules.remove("daily"), schedules.add_definition(&daily())).await
+        scene.park(schedules.remove("daily"), schedules.add(&daily())).await
     }
     "Schedules::remove_undeclared" => |scene| {
         let schedules = scene.schedules().await?;

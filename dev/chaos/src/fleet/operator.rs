@@ -119,7 +119,7 @@ impl<'a> Operator<'a> {
             let NewJob { payload, options, .. } = NewJob::draw(&mut self.random, Some(name));
             let schedule = ScheduleDefinition::every(name, SCHEDULE_INTERVAL);
             let schedule = schedule.payload(payload).options(options).overlap(Overlap::Skip);
-            repeat(async || self.schedules().add_definition(&schedule).await).await?;
+            repeat(async || self.schedules().add(&schedule).await).await?;
         }
         while Instant::now() < end {
             sleep(Duration::from_millis(self.random.u64(..200))).await;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_recipes::inspect::{JobFilter, JobReader, JobState};
 use pinfold_recipes::{
-    KeyLimit, LeaderElection, Lock, Schedule, Schedules, TaskId, TaskOptions, TaskQueue,
+    KeyLimit, LeaderElection, Lock, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue,
 };
 use tokio::time::sleep;
 
@@ -141,7 +141,12 @@ async fn repairs(scene: &Scene, round: u32) {
 
     let schedules = Schedules::new(scene.client.clone(), ROOT);
     let name = format!("daily-{round}");
-    scene.measure("add a schedule", schedules.add(&name, &Schedule::every(86_400_000, ""))).await;
+    scene
+        .measure(
+            "add a schedule",
+            schedules.add(&ScheduleDefinition::every(&name, Duration::from_secs(86_400))),
+        )
+        .await;
     // While a schedule exists, the master keeps reading the servers' clock.
     schedules.remove(&name).await.unwrap();
 }

@@ -8,8 +8,7 @@ use futures::future::{join, join_all};
 use pinfold_client::{Acl, CreateMode, ErrorCode, ErrorKind};
 use pinfold_recipes::inspect::JobReader;
 use pinfold_recipes::{
-    AppHost, Assignment, Overlap, RetryOutcome, Schedule, ScheduleDefinition, Schedules, TaskId,
-    TaskOptions,
+    AppHost, Assignment, Overlap, RetryOutcome, ScheduleDefinition, Schedules, TaskId, TaskOptions,
 };
 use tokio::time::{Instant, sleep};
 
@@ -102,9 +101,9 @@ fn retry_of_many_scheduled_jobs_reads_the_backlog_once() {
         let schedules = Schedules::new(scene.client.clone(), ROOT);
         for number in 0..SCHEDULES {
             let definition =
-                ScheduleDefinition::from((format!("s{number}"), Schedule::every(10_000, "")));
+                ScheduleDefinition::every(format!("s{number}"), Duration::from_secs(10));
             let definition = definition.options(unserved()).overlap(Overlap::Skip);
-            schedules.add_definition(&definition).await.unwrap();
+            schedules.add(&definition).await.unwrap();
         }
         let worker = scene.spawn_worker();
         while scene.queue.counts().await.unwrap().waiting < BACKLOG + SCHEDULES {}

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::try_join_all;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options};
 use pinfold_recipes::{
-    Failure, Master, MasterOptions, Schedule, Schedules, TaskOptions, TaskQueue, Worker,
+    Failure, Master, MasterOptions, ScheduleDefinition, Schedules, TaskOptions, TaskQueue, Worker,
     WorkerOptions,
 };
 use pinfold_server::Server;
@@ -211,7 +211,7 @@ async fn schedule_is_late_without_a_master_and_a_cancellation_is_no_failure() {
     let tasks = queue.submit_many(vec!["".into(); 2]).await.unwrap();
     queue.cancel(&tasks[0], "").await.unwrap();
     let schedules = Schedules::new(client, "/q");
-    schedules.add("often", &Schedule::every(1000, "")).await.unwrap();
+    schedules.add(&ScheduleDefinition::every("often", Duration::from_secs(1))).await.unwrap();
     // A delay shows that a survey has run since the cancellation.
     let text =
         wait_until(&server, |text| of_queue(text, "schedule_delay_seconds") > Some(0.0)).await;

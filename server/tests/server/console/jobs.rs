@@ -1,7 +1,9 @@
 //! Tests of the endpoints that count, search and change many jobs.
 
+use std::time::Duration;
+
 use pinfold_client::{Acl, Client, CreateMode};
-use pinfold_recipes::{SubmitOptions, TaskId, TaskQueue};
+use pinfold_recipes::{TaskId, TaskOptions, TaskQueue};
 use pinfold_server::Server;
 use serde_json::{Value, json};
 
@@ -31,7 +33,7 @@ async fn store_failure(client: &Client, number: usize, task: &str, reason: &str)
 async fn open_queue(server: &Server) -> (Client, TaskQueue) {
     let client = connect(server, None).await;
     let queue = TaskQueue::new(client.clone(), "/jobs");
-    queue.submit("public".into(), named("first")).await.unwrap();
+    queue.submit_with("public".into(), named("first")).await.unwrap();
     (client, queue)
 }
 
@@ -105,8 +107,8 @@ async fn search_finds_text_in_each_form_and_rejects_bad_parameters() {
     let server = serve(&[]);
     let (_, queue) = open_queue(&server).await;
     for (key, payload) in [("a-1", r#"["Zoë"]"#), ("a-10", r#"["Zo\u00EB \"a-1\""]"#)] {
-        let options = SubmitOptions { key: Some(key.to_owned()), ..SubmitOptions::default() };
-        queue.submit(payload.into(), options).await.unwrap();
+        let options = TaskOptions::new().key(key);
+        queue.submit_with(payload.into(), options).await.unwrap();
     }
     for (filter, numbers) in [
         ("search=zo%C3%AB", &[2, 1][..]),
@@ -131,7 +133,8 @@ async fn search_finds_text_in_each_form_and_rejects_bad_parameters() {
 async fn bulk_action_skips_jobs_that_have_changed_since_their_selection() {
     let server = serve(&[]);
     let (_, queue) = open_queue(&server).await;
-    let jobs = [TaskId::parse(&id(0)).unwrap(), queue.submit("".into(), named("f")).await.unwrap()];
+    let jobs =
+        [TaskId::parse(&id(0)).unwrap(), queue.submit_with("".into(), named("f")).await.unwrap()];
     for job in &jobs {
         queue.cancel(job, "first").await.unwrap();
     }
@@ -169,7 +172,7 @@ async fn backlog_chart_leaves_out_delayed_and_blocked_jobs() {
             if let Some(bar) = bars.find(|bar| bar["waiting"] == 4 && bar["due"].is_number()) {
                 return bar["due"].clone();
             }
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
     assert_eq!(tokio::time::timeout(DEADLINE, counted).await.unwrap(), 2);

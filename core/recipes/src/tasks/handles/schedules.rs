@@ -16,7 +16,7 @@ use crate::base::turns::in_turn;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::handles::queue::{TaskQueue, only_task};
 use crate::tasks::layout::{Creator, Layout};
-use crate::tasks::model::schedule::definition::{Overlap, Schedule, ScheduleDefinition};
+use crate::tasks::model::schedule::definition::ScheduleDefinition;
 use crate::tasks::model::schedule::record::{ScheduleRecord, ScheduleStatus};
 use crate::tasks::operations::clock::now;
 use crate::tasks::record::TaskId;
@@ -58,7 +58,7 @@ impl Schedules {
     /// Returns `INVALID_ARGUMENT` if the name is not a valid znode name, the cron expression is
     /// invalid or never due, the time zone is unknown, or an option is invalid. The message names
     /// the field. Also fails if the session ends or the server rejects a request.
-    pub async fn add_definition(&self, definition: &ScheduleDefinition) -> Result<(), Error> {
+    pub async fn add(&self, definition: &ScheduleDefinition) -> Result<(), Error> {
         self.add_if(definition, |_, _| Ok(())).await
     }
 
@@ -84,49 +84,14 @@ impl Schedules {
         in_turn(&self.client, path, add).await
     }
 
-    /// Adds a schedule like [`Schedules::add_definition`], given as a struct.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`Schedules::add_definition`].
-    pub async fn add(&self, name: &str, schedule: &Schedule) -> Result<(), Error> {
-        self.add_with_overlap(name, schedule, Overlap::Allow).await
-    }
-
-    /// Adds a schedule like [`Schedules::add`], with a policy for runs that are due while the
-    /// schedule's previous task is unfinished.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`Schedules::add`].
-    pub async fn add_with_overlap(
-        &self,
-        name: &str,
-        schedule: &Schedule,
-        overlap: Overlap,
-    ) -> Result<(), Error> {
-        let definition = ScheduleDefinition::from((name.to_owned(), schedule.clone()));
-        self.add_definition(&definition.overlap(overlap)).await
-    }
-
     /// Returns all schedules, sorted by name.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn list(&self) -> Result<Vec<ScheduleStatus>, Error> {
-        Ok(self.list_with_overlap().await?.into_iter().map(|(status, _)| status).collect())
-    }
-
-    /// Returns all schedules like [`Schedules::list`], each with its overlap policy.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`Schedules::list`].
-    pub async fn list_with_overlap(&self) -> Result<Vec<(ScheduleStatus, Overlap)>, Error> {
         let records = retry_on_disconnect(&self.client, || self.read_all()).await?;
         let now_ms = now(&self.client);
-        let describe = |(name, record): (String, ScheduleRecord)| {
-            let overlap = record.overlap();
-            (record.status(name, now_ms), overlap)
-        };
-        Ok(records.into_iter().map(describe).collect())
+        Ok(records.into_iter().map(|(name, record)| record.status(name, now_ms)).collect())
     }
 
     /// Removes a schedule. Returns `false` if it does not exist. Tasks that it has already
@@ -175,7 +140,7 @@ impl Schedules {
     }
 
     /// Submits the schedule's task immediately, even if the schedule is paused. The regular due
-    /// times are not affected, and [`Overlap::Skip`] ignores this task.
+    /// times are not affected, and [`crate::Overlap::Skip`] ignores this task.
     ///
     /// # Errors
     /// Returns the same errors as [`Schedules::pause`].

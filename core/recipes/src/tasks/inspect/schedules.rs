@@ -55,13 +55,12 @@ impl Inspector<'_> {
     }
 
     fn definition(&self, record: ScheduleRecord) -> DefinitionView {
-        let skips_overlap = record.overlap() == Overlap::Skip;
         let status = record.status(String::new(), self.tree.now_ms());
         DefinitionView {
             timing: status.schedule.timing,
             missed: status.schedule.missed,
-            skips_overlap,
-            function: label(status.schedule.options.name.as_deref().unwrap_or_default()),
+            skips_overlap: status.schedule.overlap == Overlap::Skip,
+            function: label(status.schedule.options.get_name().unwrap_or_default()),
             payload: Excerpt::new(&status.schedule.payload, PREVIEW),
             is_paused: status.is_paused,
             last_ms: status.last_ms,

@@ -8,7 +8,7 @@ use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::{ScheduleDefinition, ScheduleInfo};
 
 impl MemoryQueue {
-    /// Adds or replaces a schedule like [`crate::Schedules::add_definition`].
+    /// Adds or replaces a schedule like [`crate::Schedules::add`].
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the definition is invalid.

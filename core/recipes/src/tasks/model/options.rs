@@ -1,9 +1,9 @@
 //! The options that control how a submitted task is scheduled and retried.
 
 mod failure;
+mod getters;
 pub(crate) mod key_policy;
 mod stored_call;
-pub(crate) mod submit_options;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -390,7 +390,7 @@ impl TaskOptions {
         }
         self.check()?;
         self.key_lifetime()?;
-        match self.key_limit() {
+        match self.get_limit() {
             limit if limit == KeyLimit::default() => Ok(()),
             limit => limit.check_terms(),
         }
@@ -411,8 +411,8 @@ impl TaskOptions {
         Ok(())
     }
 
-    /// Recovers the options from a task's header. The delay is omitted, because it has already
-    /// elapsed, and so are the inputs and the options of the `on_failure` task.
+    /// Recovers the options from a task's header. It omits those that only concern the submission,
+    /// such as the delay and the inputs.
     pub(crate) fn from_head(head: &TaskHead) -> TaskOptions {
         let head = &head.options;
         let limit = head.key_limit.as_deref().cloned().unwrap_or_default();
@@ -448,7 +448,7 @@ impl TaskOptions {
             on_failure: head.links.on_failure().to_owned(),
             share_last_attempt: head.share_last_attempt,
             fairness_key: head.fairness_key.clone(),
-            on_failure_options: None,
+            on_failure_options: head.failure_options().map(Box::new),
             submit_once: head.links.submits_once(),
             receipt: String::new(),
         }
@@ -574,11 +574,6 @@ impl TaskOptions {
         Ok(links)
     }
 
-    fn key_limit(&self) -> KeyLimit {
-        let &TaskOptions { ref limit_key, max_running, max_starts, period_ms, .. } = self;
-        KeyLimit { key: limit_key.clone(), max_running, max_starts, period_ms }
-    }
-
     fn checked_needs(&self) -> Result<Needs, Error> {
         let bytes: usize = self.needs.iter().map(String::len).sum();
         if bytes > MAX_NEEDS || self.needs.iter().any(String::is_empty) {
@@ -600,7 +595,7 @@ impl TaskOptions {
 
     /// Returns the task's limit, whose key defaults to the task's name.
     fn checked_limit(&self) -> Result<Option<KeyLimit>, Error> {
-        let mut limit = self.key_limit();
+        let mut limit = self.get_limit();
         if limit == KeyLimit::default() {
             return Ok(None);
         }

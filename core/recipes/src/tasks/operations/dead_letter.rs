@@ -16,7 +16,6 @@ use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::options::TaskOptions;
-use crate::tasks::model::options::submit_options::SubmitOptions;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::record::compact::CompactId;
@@ -58,9 +57,10 @@ pub struct DeadLetter {
     /// The payload that was submitted. If the znode was not a valid task record, this is its raw
     /// data.
     pub payload: Bytes,
-    /// The options that the task was submitted with, or the defaults if they are unknown. The
-    /// initial delay is omitted, because it only applies to the first attempt.
-    pub options: SubmitOptions,
+    /// The options that the task was submitted with, or the defaults if they are unknown. Those
+    /// that only concern the submission are omitted: the delay, the inputs, `key_until`, `replace`
+    /// and `max_waiting`.
+    pub options: TaskOptions,
 }
 
 /// A decoded dead letter and the stat of its znode.
@@ -164,7 +164,6 @@ impl DeadTask {
 
     pub(crate) fn into_letter(self) -> DeadLetter {
         let options = self.head.task.as_deref().map(TaskOptions::from_head).unwrap_or_default();
-        let options = options.into_submit_options();
         let DeadTask { task, head, payload, .. } = self;
         let DeadHead { attempt, worker, cause, reason, trace, ended_ms, .. } = head;
         DeadLetter { task, attempt, worker, cause, reason, trace, ended_ms, payload, options }

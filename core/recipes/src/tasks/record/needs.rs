@@ -129,7 +129,7 @@ fn to_entry(prefix: &str, value: &impl Serialize) -> String {
 
 impl KeyLimit {
     /// Parses an entry of a task's needs. Returns `None` if the entry is an ordinary ability.
-    pub fn from_need(need: &str) -> Option<KeyLimit> {
+    pub(crate) fn from_need(need: &str) -> Option<KeyLimit> {
         parse_entry(LIMIT_PREFIX, need)
     }
 

@@ -1,15 +1,15 @@
 //! Tests of cancelling a task in each of its states.
 
 use bytes::Bytes;
-use pinfold_recipes::{Cause, SubmitOptions, TaskId, TaskQueue, WorkerEvent};
+use pinfold_recipes::{Cause, TaskId, TaskOptions, TaskQueue, WorkerEvent};
 
 use crate::fixture::{
     Fixture, MULTI, connect, next_assignment, start_master, start_worker, wait_until_elected,
 };
 
 async fn submitted(queue: &TaskQueue) -> TaskId {
-    let options = SubmitOptions::default();
-    queue.submit(Bytes::from_static(b"p"), options).await.expect("submit")
+    let options = TaskOptions::new();
+    queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit")
 }
 
 #[tokio::test]

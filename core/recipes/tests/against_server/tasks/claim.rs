@@ -5,16 +5,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use pinfold_client::{Acl, CreateMode, WatcherType};
-use pinfold_recipes::{Cause, MAX_PAYLOAD, SubmitOptions, TaskId, TaskQueue, ensure_path};
+use pinfold_recipes::{Cause, MAX_PAYLOAD, TaskId, TaskOptions, TaskQueue, ensure_path};
 
 use crate::fixture::{Fixture, MULTI, advance_clock, children, connect, connect_with_long_session};
 
-async fn submitted(queue: &TaskQueue, options: SubmitOptions) -> TaskId {
-    queue.submit(Bytes::from_static(b"p"), options).await.expect("submit")
+async fn submitted(queue: &TaskQueue, options: TaskOptions) -> TaskId {
+    queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit")
 }
 
-fn no_backoff() -> SubmitOptions {
-    SubmitOptions { initial_backoff_ms: 0, ..SubmitOptions::default() }
+fn no_backoff() -> TaskOptions {
+    TaskOptions::new().initial_backoff(Duration::ZERO)
 }
 
 #[tokio::test]
@@ -45,8 +45,8 @@ async fn dropping_the_claim_future_returns_the_task() {
 async fn claim_finds_its_task_after_many_unsuitable_ones() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    let options = SubmitOptions { needs: vec!["gpu".to_owned()], ..SubmitOptions::default() };
-    queue.submit_batch(vec![(Bytes::new(), options); 2_200]).await.expect("submit");
+    let options = TaskOptions::new().needs(["gpu"]);
+    queue.submit_batch_with(vec![(Bytes::new(), options); 2_200]).await.expect("submit");
     let last = submitted(&queue, no_backoff()).await;
     assert_eq!(queue.claim("w").await.expect("claim a task").task, last);
 }
@@ -141,7 +141,7 @@ async fn dropping_a_claim_fails_the_attempt() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let options = SubmitOptions { max_attempts: Some(2), ..no_backoff() };
+    let options = no_backoff().max_attempts(2);
     let task = submitted(&queue, options).await;
     for attempt in 1..=2 {
         let claim = queue.claim("w").await.expect("claim a task");
@@ -163,7 +163,7 @@ async fn oversized_result_becomes_the_dead_letter_reason() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = submitted(&queue, SubmitOptions { max_attempts: Some(1), ..no_backoff() }).await;
+    let task = submitted(&queue, no_backoff().max_attempts(1)).await;
     let claim = queue.claim("w").await.expect("claim a task");
     let large = Bytes::from(vec![0; MAX_PAYLOAD + 1]);
     let error = claim.complete(large).await.expect_err("too large");
@@ -185,7 +185,7 @@ async fn leave_returns_only_unsettled_tasks() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = submitted(&queue, SubmitOptions { max_attempts: Some(1), ..no_backoff() }).await;
+    let task = submitted(&queue, no_backoff().max_attempts(1)).await;
     let claim = queue.claim("w").await.expect("claim a task");
     claim.leave().await.expect("release the task");
     let claim = queue.claim("w").await.expect("claim a task");
@@ -214,7 +214,7 @@ async fn outage_uses_no_attempt_but_does_not_start_an_only_attempt_again() {
     let queue = TaskQueue::new(client.clone(), &root);
     let mut claims = Vec::new();
     for max_attempts in [1, 1, 1, 2] {
-        submitted(&queue, SubmitOptions { max_attempts: Some(max_attempts), ..no_backoff() }).await;
+        submitted(&queue, no_backoff().max_attempts(max_attempts)).await;
         claims.push(queue.claim("w").await.expect("claim a task"));
     }
     let [released, left, undelivered, repeatable] = claims.try_into().expect("four claims");
@@ -273,7 +273,7 @@ async fn claims_on_one_queue_do_not_block_each_other() {
     let mut duplicate = Box::pin(taken.claim("plain"));
     assert!(duplicate.as_mut().now_or_never().is_none());
     let needs = vec!["gpu".to_owned()];
-    let gpu = submitted(&taken, SubmitOptions { needs: needs.clone(), ..no_backoff() }).await;
+    let gpu = submitted(&taken, no_backoff().needs(needs.clone())).await;
     let claim = tokio::select! {
         biased;
         claim = &mut plain => panic!("{claim:?}"),
@@ -316,7 +316,7 @@ async fn deadlines_are_enforced_without_a_master() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let options = SubmitOptions { heartbeat_ms: 400, max_attempts: Some(2), ..no_backoff() };
+    let options = no_backoff().heartbeat(Duration::from_millis(400)).max_attempts(2);
     let task = submitted(&queue, options).await;
     let claim = queue.claim("w").await.expect("claim a task");
     claim.progress(b"half").await.expect("report progress");
@@ -330,7 +330,7 @@ async fn deadlines_are_enforced_without_a_master() {
     claim.complete(Bytes::new()).await.expect("commit the result");
     // No worker has this ability, so the task misses its start deadline.
     let needs = vec!["gpu".to_owned()];
-    let options = SubmitOptions { schedule_to_start_ms: 200, needs, ..no_backoff() };
+    let options = no_backoff().schedule_to_start(Duration::from_millis(200)).needs(needs);
     let waiting = submitted(&queue, options).await;
     tokio::select! {
         claim = queue.claim("w") => panic!("{claim:?}"),

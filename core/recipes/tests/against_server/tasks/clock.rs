@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
 use pinfold_recipes::{
-    Master, MissedTimes, Schedule, Schedules, SubmitOptions, TaskQueue, TaskState, Worker,
+    Master, MissedTimes, ScheduleDefinition, Schedules, TaskOptions, TaskQueue, TaskState, Worker,
 };
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
@@ -37,8 +37,17 @@ async fn connect(server: &Server) -> Client {
     Client::connect(Options::new(server.address())).await.expect("connect")
 }
 
-fn delayed(hours: i64) -> SubmitOptions {
-    SubmitOptions { delay_ms: (hours * HOUR_MS).unsigned_abs(), ..SubmitOptions::default() }
+/// Returns an hourly schedule whose payload is its name.
+fn hourly(name: &'static str) -> ScheduleDefinition {
+    ScheduleDefinition::every(name, Duration::from_hours(1)).payload(name)
+}
+
+fn often() -> ScheduleDefinition {
+    ScheduleDefinition::every("often", Duration::from_millis(100)).payload("often")
+}
+
+fn delayed(hours: i64) -> TaskOptions {
+    TaskOptions::new().delay(Duration::from_millis((hours * HOUR_MS).unsigned_abs()))
 }
 
 impl Setup {
@@ -54,12 +63,12 @@ impl Setup {
         Setup { client, queue, worker, _master: master, master_link, server }
     }
 
-    async fn submit(&self, payload: &'static str, options: SubmitOptions) {
-        self.queue.submit(payload.into(), options).await.expect("submit");
+    async fn submit(&self, payload: &'static str, options: TaskOptions) {
+        self.queue.submit_with(payload.into(), options).await.expect("submit");
     }
 
-    async fn schedule(&self, name: &'static str, schedule: Schedule) {
-        Schedules::new(self.client.clone(), ROOT).add(name, &schedule).await.expect("add");
+    async fn schedule(&self, schedule: ScheduleDefinition) {
+        Schedules::new(self.client.clone(), ROOT).add(&schedule).await.expect("add");
     }
 
     async fn next_payload(&self) -> Bytes {
@@ -68,7 +77,7 @@ impl Setup {
 
     /// Asserts that no task is due, by checking that a task submitted now is assigned first.
     async fn assert_none_due(&self) {
-        self.submit("marker", SubmitOptions::default()).await;
+        self.submit("marker", TaskOptions::new()).await;
         assert_eq!(self.next_payload().await, "marker");
     }
 }
@@ -76,10 +85,10 @@ impl Setup {
 #[tokio::test]
 async fn step_forward_makes_delayed_tasks_due() {
     let setup = Setup::start().await;
-    let not_before_ms = Some(setup.client.wall_ms() + 3 * HOUR_MS);
-    setup.submit("point", SubmitOptions { not_before_ms, ..SubmitOptions::default() }).await;
+    let not_before_ms = setup.client.wall_ms() + 3 * HOUR_MS;
+    setup.submit("point", TaskOptions::new().not_before_ms(not_before_ms)).await;
     // The step must not use up the time that the task may wait for a worker.
-    setup.submit("duration", SubmitOptions { schedule_to_start_ms: 60_000, ..delayed(1) }).await;
+    setup.submit("duration", delayed(1).schedule_to_start(Duration::from_secs(60))).await;
     setup.assert_none_due().await;
     setup.server.step_clock(2 * HOUR_MS);
     assert_eq!(setup.next_payload().await, "duration");
@@ -97,8 +106,8 @@ async fn task_submitted_after_an_idle_period_does_not_expire() {
     // Leave the master idle for longer than the task's start deadline.
     server.step_clock(10_000);
     advance_clock(Duration::from_secs(10)).await;
-    let options = SubmitOptions { schedule_to_start_ms: 9_900, ..SubmitOptions::default() };
-    TaskQueue::new(client.clone(), ROOT).submit("p".into(), options).await.expect("submit");
+    let options = TaskOptions::new().schedule_to_start(Duration::from_millis(9_900));
+    TaskQueue::new(client.clone(), ROOT).submit_with("p".into(), options).await.expect("submit");
     let worker = start_worker(&client, ROOT, "w", 1).await;
     assert_eq!(timeout(PATIENCE, next_assignment(&worker)).await.expect("a task").payload, "p");
 }
@@ -107,8 +116,8 @@ async fn task_submitted_after_an_idle_period_does_not_expire() {
 async fn step_forward_reaches_a_waiting_claim() {
     let server = Server::start().expect("start a server");
     let queue = TaskQueue::new(connect(&server).await, ROOT);
-    let task = queue.submit("later".into(), delayed(1)).await.expect("submit");
-    queue.submit("now".into(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with("later".into(), delayed(1)).await.expect("submit");
+    queue.submit_with("now".into(), TaskOptions::new()).await.expect("submit");
     let first = queue.claim("w").await.expect("claim");
     assert_eq!(first.payload, "now");
     server.step_clock(2 * HOUR_MS);
@@ -125,7 +134,7 @@ async fn delay_submitted_after_an_unnoticed_step_is_kept() {
         // The master has missed the step. So has the first submitter, unlike the second.
         setup.submit("later", delayed(1)).await;
         let queue = TaskQueue::new(connect(&setup.server).await, ROOT);
-        queue.submit("later".into(), delayed(1)).await.expect("submit");
+        queue.submit_with("later".into(), delayed(1)).await.expect("submit");
         setup.assert_none_due().await;
     }
 }
@@ -133,7 +142,7 @@ async fn delay_submitted_after_an_unnoticed_step_is_kept() {
 #[tokio::test]
 async fn step_forward_makes_a_schedule_due() {
     let setup = Setup::start().await;
-    setup.schedule("often", Schedule::every(HOUR_MS.unsigned_abs(), "hourly")).await;
+    setup.schedule(hourly("hourly")).await;
     for _ in 0..2 {
         setup.assert_none_due().await;
         setup.server.step_clock(HOUR_MS);
@@ -146,8 +155,8 @@ async fn schedule_added_after_a_step_back_is_not_due_early() {
     let setup = Setup::start().await;
     setup.assert_none_due().await;
     setup.server.step_clock(-5 * HOUR_MS);
-    setup.schedule("hourly", Schedule::every(HOUR_MS.unsigned_abs(), "hourly")).await;
-    setup.schedule("often", Schedule::every(100, "often")).await;
+    setup.schedule(hourly("hourly")).await;
+    setup.schedule(often()).await;
     for _ in 0..2 {
         assert_eq!(setup.next_payload().await, "often");
     }
@@ -156,7 +165,7 @@ async fn schedule_added_after_a_step_back_is_not_due_early() {
 #[tokio::test]
 async fn interval_keeps_running_after_a_step_back() {
     let setup = Setup::start().await;
-    setup.schedule("often", Schedule::every(100, "often")).await;
+    setup.schedule(often()).await;
     let schedules = Schedules::new(setup.client.clone(), ROOT);
     let last_ms = async || schedules.list().await.expect("list")[0].last_ms.expect("a run");
     setup.next_payload().await;
@@ -164,7 +173,7 @@ async fn interval_keeps_running_after_a_step_back() {
     for (step_hours, is_correction) in [(-1, false), (-24, true)] {
         setup.server.step_clock(step_hours * HOUR_MS);
         // Discard the tasks from before the step.
-        setup.submit("marker", SubmitOptions::default()).await;
+        setup.submit("marker", TaskOptions::new()).await;
         while setup.next_payload().await != "marker" {}
         for _ in 0..3 {
             setup.next_payload().await;
@@ -176,9 +185,8 @@ async fn interval_keeps_running_after_a_step_back() {
 #[tokio::test]
 async fn schedule_that_skips_missed_times_continues_after_a_correction() {
     let setup = Setup::start().await;
-    let hourly = |payload| Schedule::every(HOUR_MS.unsigned_abs(), payload);
-    setup.schedule("skip", Schedule { missed: MissedTimes::Skip, ..hourly("skip") }).await;
-    setup.schedule("once", hourly("once")).await;
+    setup.schedule(hourly("skip").missed(MissedTimes::Skip)).await;
+    setup.schedule(hourly("once")).await;
     setup.assert_none_due().await;
     let error_ms = 720 * HOUR_MS + HOUR_MS / 2;
     setup.server.step_clock(error_ms);
@@ -190,20 +198,18 @@ async fn schedule_that_skips_missed_times_continues_after_a_correction() {
 #[tokio::test]
 async fn reconnect_after_a_step_forward_keeps_the_time_limits() {
     let setup = Setup::start().await;
-    let submit = async |options| setup.queue.submit("".into(), options).await.expect("submit");
+    let submit = async |options| setup.queue.submit_with("".into(), options).await.expect("submit");
     let needs = vec!["gpu".to_owned()];
     let limit_ms = 300_000;
     let waiting =
-        submit(SubmitOptions { needs, schedule_to_start_ms: limit_ms, ..SubmitOptions::default() })
+        submit(TaskOptions::new().needs(needs).schedule_to_start(Duration::from_millis(limit_ms)))
             .await;
-    let running =
-        submit(SubmitOptions { start_to_close_ms: limit_ms, ..SubmitOptions::default() }).await;
+    let running = submit(TaskOptions::new().start_to_close(Duration::from_millis(limit_ms))).await;
     setup.next_payload().await;
     setup.server.step_clock(HOUR_MS);
     setup.master_link.cut();
     // This task fails once the master enforces time limits again.
-    let overdue =
-        SubmitOptions { start_to_close_ms: 100, max_attempts: Some(1), ..SubmitOptions::default() };
+    let overdue = TaskOptions::new().start_to_close(Duration::from_millis(100)).max_attempts(1);
     let overdue = submit(overdue).await;
     while next_assignment(&setup.worker).await.task != overdue {}
     setup.queue.result(&overdue).await.expect("an outcome");
@@ -216,9 +222,8 @@ async fn reconnect_after_a_step_forward_keeps_the_time_limits() {
 #[tokio::test]
 async fn frequent_reconnects_do_not_hide_a_missed_heartbeat() {
     let setup = Setup::start().await;
-    let options =
-        SubmitOptions { heartbeat_ms: 600, max_attempts: Some(1), ..SubmitOptions::default() };
-    let task = setup.queue.submit("hangs".into(), options).await.expect("submit");
+    let options = TaskOptions::new().heartbeat(Duration::from_millis(600)).max_attempts(1);
+    let task = setup.queue.submit_with("hangs".into(), options).await.expect("submit");
     setup.worker.progress(&next_assignment(&setup.worker).await, b"").await.expect("progress");
     let reconnects = async {
         // If a cut interrupts the revocation, the master repeats it after 5 s of being connected.

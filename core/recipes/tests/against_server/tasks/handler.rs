@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures::FutureExt;
 use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::{
-    Assignment, Cause, FailedAttempt, Failure, Functions, MAX_PAYLOAD, MasterEvent, SubmitOptions,
-    TaskId, TaskQueue, TaskState, Worker, WorkerOptions,
+    Assignment, Cause, FailedAttempt, Failure, Functions, MAX_PAYLOAD, MasterEvent, TaskId,
+    TaskOptions, TaskQueue, TaskState, Worker, WorkerOptions,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::unconstrained;
@@ -70,13 +70,11 @@ async fn worker_survives_every_kind_of_handler_failure() {
         ("hang", Cause::Deadline, "300 ms"),
     ];
     for (payload, cause, reason) in cases {
-        let options = SubmitOptions {
-            // An oversized result must not be retried, even if attempts remain.
-            max_attempts: Some(if payload == "large" { 3 } else { 1 }),
-            start_to_close_ms: if payload == "hang" { 300 } else { 0 },
-            ..SubmitOptions::default()
-        };
-        let task = queue.submit(Bytes::from(payload), options).await.expect("submit");
+        // An oversized result must not be retried, even if attempts remain.
+        let options = TaskOptions::new()
+            .max_attempts(if payload == "large" { 3 } else { 1 })
+            .start_to_close(Duration::from_millis(if payload == "hang" { 300 } else { 0 }));
+        let task = queue.submit_with(Bytes::from(payload), options).await.expect("submit");
         queue.result(&task).await.expect("get the dead letter");
         let letter =
             queue.dead_letter(&task).await.expect("send the query").expect("find the dead letter");
@@ -86,14 +84,14 @@ async fn worker_survives_every_kind_of_handler_failure() {
     }
     let stopped = tokio::time::timeout(Duration::from_secs(30), dropped.recv()).await;
     stopped.expect("the handler of a revoked task should be dropped");
-    let last = queue.submit(Bytes::from("done"), SubmitOptions::default()).await;
+    let last = queue.submit_with(Bytes::from("done"), TaskOptions::new()).await;
     let result = queue.result(&last.expect("submit")).await.expect("get the result").result;
     assert_eq!(result, Ok(Bytes::from("done")));
     serving.abort();
 }
 
-fn named(name: &str) -> SubmitOptions {
-    SubmitOptions { name: Some(name.to_owned()), ..SubmitOptions::default() }
+fn named(name: &str) -> TaskOptions {
+    TaskOptions::new().name(name)
 }
 
 async fn shout(task: Assignment) -> Result<Bytes, Failure> {
@@ -131,11 +129,11 @@ async fn tasks_are_dispatched_by_function_name() {
         .await
         .expect("create the assignment");
     for (name, result) in [("shout", "HELLO"), ("count", "5")] {
-        let task = queue.submit(Bytes::from("hello"), named(name)).await.expect("submit");
+        let task = queue.submit_with(Bytes::from("hello"), named(name)).await.expect("submit");
         let done = queue.result(&task).await.expect("get the result");
         assert_eq!((done.worker.as_str(), done.result), ("w", Ok(Bytes::from(result))));
     }
-    let unknown = queue.submit(Bytes::new(), named("paint")).await.expect("submit");
+    let unknown = queue.submit_with(Bytes::new(), named("paint")).await.expect("submit");
     let other = start_worker(&fixture.client().await, &root, "plain", 9).await;
     let assignment = crate::fixture::next_assignment(&other).await;
     assert_eq!((assignment.payload.as_ref(), assignment.name.as_str()), (&b"plain"[..], ""));
@@ -159,8 +157,8 @@ async fn failure_is_reported_and_kept_in_dead_letter_and_replay() {
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions { initial_backoff_ms: 0, ..SubmitOptions::default() };
-    let task = queue.submit(Bytes::new(), options).await.expect("submit");
+    let options = TaskOptions::new().initial_backoff(Duration::ZERO);
+    let task = queue.submit_with(Bytes::new(), options).await.expect("submit");
     let first = crate::fixture::next_assignment(&w).await;
     let trace = "File \"a.py\", line 1".to_owned();
     let (event, failed) =

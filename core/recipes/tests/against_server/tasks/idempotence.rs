@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use pinfold_client::{Acl, CreateMode};
-use pinfold_recipes::{KeyUntil, SubmitOptions, TaskOptions, TaskQueue, WorkerEvent};
+use pinfold_recipes::{KeyUntil, TaskOptions, TaskQueue, WorkerEvent};
 
 use crate::fixture::{Fixture, MULTI, children, connect, start_master, start_worker};
 
-fn keyed(key: &str) -> SubmitOptions {
-    SubmitOptions { key: Some(key.to_owned()), ..SubmitOptions::default() }
+fn keyed(key: &str) -> TaskOptions {
+    TaskOptions::new().key(key)
 }
 
 #[tokio::test]
@@ -19,21 +19,23 @@ async fn same_key_returns_the_same_task_even_after_completion() {
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let special = "a/b c%é..";
-    let task = queue.submit(Bytes::from_static(b"1"), keyed(special)).await.expect("submit");
-    let again = queue.submit(Bytes::from_static(b"2"), keyed(special)).await.expect("resubmit");
+    let task = queue.submit_with(Bytes::from_static(b"1"), keyed(special)).await.expect("submit");
+    let again =
+        queue.submit_with(Bytes::from_static(b"2"), keyed(special)).await.expect("resubmit");
     assert_eq!(again, task);
-    let other = queue.submit(Bytes::from_static(b"3"), keyed("a")).await.expect("submit");
+    let other = queue.submit_with(Bytes::from_static(b"3"), keyed("a")).await.expect("submit");
     assert_ne!(other, task);
     let claim = queue.claim("w").await.expect("claim a task");
     assert_eq!((&claim.task, &claim.payload[..]), (&task, &b"1"[..]));
     claim.complete(Bytes::new()).await.expect("commit the result");
-    let again = queue.submit(Bytes::from_static(b"4"), keyed(special)).await.expect("resubmit");
+    let again =
+        queue.submit_with(Bytes::from_static(b"4"), keyed(special)).await.expect("resubmit");
     assert_eq!(again, task);
     assert_eq!(queue.counts().await.expect("get the counts").waiting, 1);
     // The first character is above U+FFFF, which ZooKeeper does not allow in a path.
     let non_bmp = "\u{20bb7}野家";
-    let task = queue.submit(Bytes::new(), keyed(non_bmp)).await.expect("submit");
-    assert_eq!(queue.submit(Bytes::new(), keyed(non_bmp)).await.expect("resubmit"), task);
+    let task = queue.submit_with(Bytes::new(), keyed(non_bmp)).await.expect("submit");
+    assert_eq!(queue.submit_with(Bytes::new(), keyed(non_bmp)).await.expect("resubmit"), task);
 }
 
 #[tokio::test]
@@ -44,7 +46,7 @@ async fn concurrent_submissions_with_one_key_create_one_task() {
     for _ in 0..4 {
         let queue = TaskQueue::new(fixture.client().await, &root);
         let batch = (0..25).map(|n| (Bytes::new(), keyed(&format!("key {n}")))).collect();
-        submitting.push(tokio::spawn(async move { queue.submit_batch(batch).await }));
+        submitting.push(tokio::spawn(async move { queue.submit_batch_with(batch).await }));
     }
     let mut all = Vec::new();
     for one in submitting {
@@ -70,7 +72,7 @@ async fn lost_reply_does_not_duplicate_a_keyed_task() {
     assert!(!submitted.existed, "the call has found its own task");
     let task = submitted.id;
     let other = TaskQueue::new(direct.clone(), &root);
-    assert_eq!(other.submit(Bytes::new(), keyed("k")).await.expect("resubmit"), task);
+    assert_eq!(other.submit_with(Bytes::new(), keyed("k")).await.expect("resubmit"), task);
     assert_eq!(children(&direct, &format!("{root}/tasks")).await.len(), 2);
 }
 
@@ -80,7 +82,7 @@ async fn incomplete_key_is_repaired() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
     // Remove the task ID from the key. This simulates a submitter that has created the task but has
     // not yet written its ID to the key.
     let key = format!("{root}/keys/k");
@@ -90,7 +92,7 @@ async fn incomplete_key_is_repaired() {
     let half = text.replace(&format!(",\"task\":\"{task}\""), "");
     assert_ne!(half, text);
     client.set(&key, half, -1).await.expect("overwrite the znode");
-    assert_eq!(queue.submit(Bytes::new(), keyed("k")).await.expect("resubmit"), task);
+    assert_eq!(queue.submit_with(Bytes::new(), keyed("k")).await.expect("resubmit"), task);
     assert_eq!(
         client.get(&key).await.expect("read the key").0,
         whole,
@@ -98,7 +100,7 @@ async fn incomplete_key_is_repaired() {
     );
     // If the key's task does not exist, the key can be reused.
     client.set(&key, "{\"id\":\"nobody\"}\n", -1).await.expect("overwrite the znode");
-    let next = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
+    let next = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
     assert!(next > task);
 }
 
@@ -108,11 +110,11 @@ async fn key_is_free_once_its_task_has_been_deleted_by_hand() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
     client.delete(&format!("{root}/tasks/{task}"), -1).await.expect("delete the task");
-    let next = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
+    let next = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
     assert!(next > task);
-    assert_eq!(queue.submit(Bytes::new(), keyed("k")).await.expect("resubmit"), next);
+    assert_eq!(queue.submit_with(Bytes::new(), keyed("k")).await.expect("resubmit"), next);
 }
 
 #[tokio::test]
@@ -123,9 +125,9 @@ async fn late_reply_does_not_change_a_key_that_was_created_again() {
     let direct = TaskQueue::new(client.clone(), &root);
     let distant = fixture.client().await;
     let queue = TaskQueue::new(distant.clone(), &root);
-    queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("open the queue");
+    queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("open the queue");
     let _first = direct.claim("w").await.expect("claim a task");
-    let mut late = Box::pin(queue.submit(Bytes::new(), keyed("k")));
+    let mut late = Box::pin(queue.submit_with(Bytes::new(), keyed("k")));
     while distant.exists(&format!("{root}/keys/k")).await.expect("read the key").is_none() {
         assert!(futures::poll!(&mut late).is_pending());
     }

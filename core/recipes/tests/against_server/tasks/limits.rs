@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_recipes::{
-    Assignment, Failure, KeyLimit, Schedule, Schedules, SubmitOptions, TaskId, TaskQueue,
+    Assignment, Failure, KeyLimit, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue,
     TaskState, Worker, WorkerEvent,
 };
 use tokio::time::Instant;
@@ -17,26 +17,26 @@ use crate::fixture::{
 
 const DAY_MS: u64 = 86_400_000;
 
-fn running(key: &str, max_running: u32) -> SubmitOptions {
+fn running(key: &str, max_running: u32) -> TaskOptions {
     let limit = KeyLimit { key: key.to_owned(), max_running, ..KeyLimit::default() };
-    SubmitOptions { initial_backoff_ms: 0, ..SubmitOptions::default() }.with_limit(limit)
+    TaskOptions::new().initial_backoff(Duration::ZERO).limit(limit)
 }
 
-fn rate(key: &str, max_starts: u32, period_ms: u64) -> SubmitOptions {
+fn rate(key: &str, max_starts: u32, period_ms: u64) -> TaskOptions {
     let limit = KeyLimit { key: key.to_owned(), max_running: 0, max_starts, period_ms };
-    SubmitOptions::default().with_limit(limit)
+    TaskOptions::new().limit(limit)
 }
 
 impl ServedQueue {
-    async fn submit(&self, count: usize, options: &SubmitOptions) -> Vec<TaskId> {
+    async fn submit(&self, count: usize, options: &TaskOptions) -> Vec<TaskId> {
         let batch = vec![(Bytes::new(), options.clone()); count];
-        self.queue.submit_batch(batch).await.expect("submit")
+        self.queue.submit_batch_with(batch).await.expect("submit")
     }
 
     /// Asserts that `task` waits for its limit. A later task without a limit runs first, which
     /// shows that the master has passed over `task`.
     async fn assert_limited(&self, task: &TaskId) {
-        let later = self.submit(1, &SubmitOptions::default()).await.remove(0);
+        let later = self.submit(1, &TaskOptions::new()).await.remove(0);
         assert_eq!(next_assignment(&self.worker).await.task, later);
         self.worker.complete(&later, Bytes::new()).await.expect("commit the result");
         let status = self.queue.status(task).await.expect("get the status").expect("find the task");
@@ -96,7 +96,7 @@ async fn starts_keep_their_rate_when_a_reply_is_lost() {
     let began = Instant::now();
     let run = async {
         let batch = vec![(Bytes::new(), rate("api", 2, 200)); 8];
-        let tasks = queue.submit_batch(batch).await.expect("submit");
+        let tasks = queue.submit_batch_with(batch).await.expect("submit");
         queue.result(&tasks[0]).await.expect("get the result");
         proxy.cut_after(MULTI);
         all_results(&queue, &tasks).await;
@@ -138,8 +138,8 @@ async fn retries_replays_and_schedules_keep_the_limit() {
     setup.assert_limited(if next == replayed { &tasks[1] } else { &replayed }).await;
 
     let schedules = Schedules::new(setup.client.clone(), &setup.root);
-    let daily = Schedule { options, ..Schedule::every(DAY_MS, "") };
-    schedules.add("daily", &daily).await.expect("add a schedule");
+    let daily = ScheduleDefinition::every("daily", Duration::from_millis(DAY_MS)).options(options);
+    schedules.add(&daily).await.expect("add a schedule");
     assert_eq!(schedules.list().await.expect("list")[0].schedule, daily);
     setup.assert_limited(&schedules.run("daily").await.expect("run the schedule")).await;
 }
@@ -161,7 +161,7 @@ async fn cancelled_task_counts_until_its_handler_returns() {
     }
     // A new master knows of the handler only from the worker's registration.
     setup.replace_master().await;
-    let later = setup.submit(1, &SubmitOptions::default()).await.remove(0);
+    let later = setup.submit(1, &TaskOptions::new()).await.remove(0);
     assert_eq!(start_next_offer(&setup.worker).await.task, later);
     let status = setup.queue.status(&tasks[1]).await.expect("get the status").expect("find it");
     let reason = "the task waits for its limit of 1 running for key \"acme\"; a cancelled handler \
@@ -199,8 +199,8 @@ async fn offer_that_a_worker_returns_uses_no_start() {
 async fn limited_task_is_not_claimed_without_a_master() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("limits"));
-    let limited = queue.submit(Bytes::new(), running("acme", 1)).await.expect("submit");
-    let plain = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let limited = queue.submit_with(Bytes::new(), running("acme", 1)).await.expect("submit");
+    let plain = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
     assert_eq!(claim.task, plain);
     let status = queue.status(&limited).await.expect("get the status").expect("find the task");
@@ -213,10 +213,10 @@ async fn limit_without_a_key_uses_the_name_of_the_task() {
     let client = fixture.client().await;
     let root = fixture.root("limits");
     let queue = TaskQueue::new(client.clone(), &root);
-    let error = queue.submit(Bytes::new(), running("", 1)).await.expect_err("there is no key");
+    let error = queue.submit_with(Bytes::new(), running("", 1)).await.expect_err("there is no key");
     assert_eq!(error.name(), "INVALID_ARGUMENT");
-    let named = SubmitOptions { name: Some("resize".to_owned()), ..running("", 1) };
-    let task = queue.submit(Bytes::new(), named).await.expect("submit");
+    let named = running("", 1).name("resize");
+    let task = queue.submit_with(Bytes::new(), named).await.expect("submit");
     let (data, _) = client.get(&format!("{root}/tasks/{task}")).await.expect("read the task");
     let needs = r#""needs":["limit:{\"key\":\"resize\",\"max_running\":1}","resize()"]"#;
     assert!(String::from_utf8_lossy(&data).contains(needs), "{data:?}");

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, CreateMode, Outcome, WatcherType};
 use pinfold_recipes::{
-    Assignment, Cause, Master, MasterEvent, MasterOptions, Question, SubmitOptions, TaskQueue,
+    Assignment, Cause, Master, MasterEvent, MasterOptions, Question, TaskOptions, TaskQueue,
     Worker, WorkerEvent, WorkerOptions,
 };
 use pinfold_server::embedded::Server;
@@ -90,7 +91,7 @@ async fn worker_that_waited_for_its_id_receives_tasks() {
     first.stop().await.expect("stop");
     let next = next.await.expect("start a worker");
     let queue = TaskQueue::new(client, &root);
-    let task = queue.submit(Bytes::from("one"), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::from("one"), TaskOptions::new()).await.expect("submit");
     assert_eq!(next_assignment(&next).await.task, task);
     next.complete(&task, Bytes::new()).await.expect("commit the result");
 }
@@ -115,7 +116,7 @@ async fn assignment_parents_of_vanished_workers_are_deleted() {
     let master = start_master(&client, &root, "m1").await;
     wait_until_elected(&master).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     assert_eq!(next_assignment(&lost).await.task, task);
     proxy.silence();
     let next = spawn_echo_worker(start_worker(&fixture.client().await, &root, "next", 1).await);
@@ -150,9 +151,9 @@ async fn application_assigns_tasks_without_a_strategy() {
     let w1 = start_worker(&fixture.client().await, &root, "w1", 1).await;
     let w2 = spawn_echo_worker(start_worker(&fixture.client().await, &root, "w2", 1).await);
     let queue = TaskQueue::new(client, &root);
-    let gpu_task = SubmitOptions { needs: vec!["gpu".into()], ..SubmitOptions::default() };
-    let gpu_task = queue.submit(Bytes::from("for later"), gpu_task).await.expect("submit");
-    let task = queue.submit(Bytes::from("one"), SubmitOptions::default()).await.expect("submit");
+    let gpu_task = TaskOptions::new().needs(["gpu"]);
+    let gpu_task = queue.submit_with(Bytes::from("for later"), gpu_task).await.expect("submit");
+    let task = queue.submit_with(Bytes::from("one"), TaskOptions::new()).await.expect("submit");
     let mut question = next_question(&master).await;
     // Decline the task until both workers have registered.
     while question.workers.len() < 2 {
@@ -257,8 +258,8 @@ async fn reassigned_task_has_one_result() {
     let cut_off = connect_with_short_session(proxy.address()).await;
     let w1 = start_worker(&cut_off, &root, "w1", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions::default();
-    let task = queue.submit(Bytes::from_static(b"p"), options).await.expect("submit");
+    let options = TaskOptions::new();
+    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     let first = next_assignment(&w1).await;
     assert_eq!((&first.task, first.attempt), (&task, 1));
 
@@ -289,9 +290,9 @@ async fn reassigned_task_has_one_result() {
     let counts = queue.counts().await.expect("get the counts");
     assert_eq!((counts.done, counts.assigned, counts.waiting), (1, 0, 0));
     // The first worker receives tasks again on its new session.
-    let options = SubmitOptions::default();
+    let options = TaskOptions::new();
     w2.stop().await.expect("stop");
-    let task = queue.submit(Bytes::from_static(b"q"), options).await.expect("submit");
+    let task = queue.submit_with(Bytes::from_static(b"q"), options).await.expect("submit");
     assert_eq!(next_assignment(&w1).await.task, task);
     w1.complete(&task, Bytes::new()).await.expect("commit the result");
 }
@@ -307,7 +308,7 @@ async fn commit_is_maybe_applied_if_result_is_forgotten_before_next_session() {
     let cut_off = connect_with_short_session(proxy.address()).await;
     let worker = start_worker(&cut_off, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let assignment = next_assignment(&worker).await;
     proxy.close_after(MULTI);
     let (committed, ()) = tokio::join!(worker.complete(&assignment, Bytes::new()), async {
@@ -329,8 +330,8 @@ async fn failing_task_becomes_a_dead_letter() {
     let leader = Master::start(&client, &root, options).await.expect("start a master");
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
-    let options = SubmitOptions::default();
-    let task = queue.submit(Bytes::from_static(b"p"), options).await.expect("submit");
+    let options = TaskOptions::new();
+    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     for attempt in 1..=2 {
         let assignment = next_assignment(&w).await;
         assert_eq!(assignment.attempt, attempt);
@@ -368,8 +369,8 @@ async fn vanished_worker_counts_as_a_failed_attempt() {
     let proxy = fixture.proxy();
     let w = start_worker(&connect_with_short_session(proxy.address()).await, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
-    let options = SubmitOptions::default();
-    let task = queue.submit(Bytes::from_static(b"p"), options).await.expect("submit");
+    let options = TaskOptions::new();
+    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     next_assignment(&w).await;
     proxy.silence();
     let result = queue.result(&task).await.expect("get the dead letter");
@@ -442,7 +443,7 @@ async fn queue_continues_after_a_server_restart() {
     let server = serve("127.0.0.1:0".to_owned()).expect("start a server");
     let address = server.address();
     let mut options = pinfold_client::Options::new(&address);
-    options.session_timeout = std::time::Duration::from_secs(4);
+    options.session_timeout = Duration::from_secs(4);
     let mut clients = Vec::new();
     for _ in 0..4 {
         clients.push(pinfold_client::Client::connect(options.clone()).await.expect("connect"));

@@ -1,12 +1,12 @@
-//! Tests of the builders for tasks and schedules, and of options that a later release stores.
+//! Tests of a task's options, and of options that a later release stores.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, ErrorKind};
 use pinfold_recipes::{
-    Failure, KeyLimit, MAX_METADATA, MissedTimes, Overlap, Schedule, ScheduleDefinition, Schedules,
-    SubmitOptions, TaskId, TaskOptions, TaskQueue, TaskState,
+    Failure, KeyLimit, MAX_METADATA, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue,
+    TaskState,
 };
 use serde_json::{Value, json};
 
@@ -41,7 +41,7 @@ async fn submit_later_task(client: &Client, root: &str) -> TaskId {
 }
 
 #[tokio::test]
-async fn builder_sets_the_same_options_as_the_struct() {
+async fn dead_letter_has_the_options_of_its_task() {
     let limit = KeyLimit { key: "acme".into(), max_running: 2, max_starts: 3, period_ms: 4 };
     let ms = Duration::from_millis;
     let built = TaskOptions::new()
@@ -56,34 +56,38 @@ async fn builder_sets_the_same_options_as_the_struct() {
         .schedule_to_start(ms(10))
         .start_to_close(ms(11))
         .heartbeat(ms(12))
+        .backoff_jitter(0.5)
+        .keep_result(ms(13))
+        .share_last_attempt(true)
+        .fairness_key("customer")
+        .metadata([("request", "r-17")])
+        .on_failure("alert")
+        .on_failure_options(TaskOptions::new().priority(14))
         .limit(limit.clone());
-    let expected = SubmitOptions {
-        name: Some("resize".into()),
-        key: Some("k".into()),
-        needs: vec!["gpu".into()],
-        priority: -5,
-        max_attempts: Some(6),
-        initial_backoff_ms: 7,
-        backoff_factor: 8.0,
-        max_backoff_ms: 9,
-        schedule_to_start_ms: 10,
-        start_to_close_ms: 11,
-        heartbeat_ms: 12,
-        ..SubmitOptions::default()
-    }
-    .with_limit(limit);
-    let delayed = SubmitOptions { delay_ms: 13, not_before_ms: Some(14), ..expected.clone() };
-    assert_eq!(TaskOptions::from(delayed), built.clone().delay(ms(13)).not_before_ms(14));
 
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    let task = queue.submit_with(Bytes::new(), built).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), built.clone()).await.expect("submit");
     queue.cancel(&task, "").await.expect("cancel");
     let letter = queue.dead_letter(&task).await.expect("read").expect("a dead letter");
-    assert_eq!(letter.options, expected);
-    // The released signatures still determine the types of their arguments.
-    queue.submit("payload".into(), Default::default()).await.expect("submit");
-    queue.submit_batch(Vec::new()).await.expect("submit nothing");
+    let options = letter.options;
+    assert_eq!(options, built);
+
+    assert_eq!((options.get_name(), options.get_key()), (Some("resize"), Some("k")));
+    assert_eq!(options.get_needs(), ["gpu"]);
+    assert_eq!((options.get_priority(), options.get_max_attempts()), (-5, Some(6)));
+    assert_eq!((options.get_initial_backoff(), options.get_max_backoff()), (ms(7), ms(9)));
+    assert_eq!((options.get_backoff_factor(), options.get_backoff_jitter()), (8.0, 0.5));
+    assert_eq!(options.get_schedule_to_start(), Some(ms(10)));
+    assert_eq!(options.get_start_to_close(), Some(ms(11)));
+    assert_eq!(options.get_heartbeat(), Some(ms(12)));
+    assert_eq!(options.get_keep_result(), Some(ms(13)));
+    assert!(options.get_share_last_attempt());
+    assert_eq!(options.get_fairness_key(), Some("customer"));
+    assert_eq!(options.get_metadata()["request"], "r-17");
+    assert_eq!(options.get_on_failure(), Some("alert"));
+    assert_eq!(options.get_on_failure_options().map(TaskOptions::get_priority), Some(14));
+    assert_eq!(options.get_limit(), limit);
 }
 
 #[tokio::test]
@@ -137,31 +141,9 @@ fn invalid_metadata_is_rejected() {
 #[test]
 fn limit_cannot_be_passed_as_a_need() {
     let need = r#"limit:{"key":"a","max_running":1}"#;
-    let twice = SubmitOptions { needs: vec![need.into(); 2], ..SubmitOptions::default() };
-    for options in [TaskOptions::new().needs([need]), twice.into()] {
-        let error = options.validate().expect_err("a limit among the needs");
-        assert_eq!(error.kind(), ErrorKind::InvalidArgument);
-        assert!(error.message().contains("max_running or max_starts"), "{error}");
-    }
-}
-
-#[tokio::test]
-async fn schedule_builder_stores_its_definition() {
-    let fixture = Fixture::start();
-    let schedules = Schedules::new(fixture.client().await, &fixture.root("queue"));
-    let definition = ScheduleDefinition::cron("nightly", "30 2 * * *", "Europe/Berlin")
-        .payload("report")
-        .missed(MissedTimes::All)
-        .overlap(Overlap::Skip)
-        .options(TaskOptions::new().priority(5));
-    schedules.add_definition(&definition).await.expect("add");
-    let expected = Schedule {
-        missed: MissedTimes::All,
-        options: SubmitOptions { priority: 5, ..SubmitOptions::default() },
-        ..Schedule::cron("30 2 * * *", "Europe/Berlin", "report")
-    };
-    let (status, overlap) = schedules.list_with_overlap().await.expect("list").remove(0);
-    assert_eq!((&*status.name, status.schedule, overlap), ("nightly", expected, Overlap::Skip));
+    let error = TaskOptions::new().needs([need]).validate().expect_err("a limit among the needs");
+    assert_eq!(error.kind(), ErrorKind::InvalidArgument);
+    assert!(error.message().contains("max_running or max_starts"), "{error}");
 }
 
 #[tokio::test]
@@ -216,13 +198,13 @@ async fn schedules_and_their_tasks_keep_unknown_fields() {
     let schedules = Schedules::new(client.clone(), &root);
     let path = format!("{root}/schedules/s");
     let definition = ScheduleDefinition::every("s", Duration::from_millis(100));
-    schedules.add_definition(&definition).await.expect("add");
+    schedules.add(&definition).await.expect("add");
     let mut head = header(&client, &path).await;
     head["state"] = later();
     head["task"]["later"] = later();
     client.set(&path, format!("{head}\n"), -1).await.expect("add unknown fields");
 
-    schedules.add_definition(&definition).await.expect("add the same definition");
+    schedules.add(&definition).await.expect("add the same definition");
     assert_eq!(client.get(&path).await.expect("read").0, format!("{head}\n"));
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
@@ -238,7 +220,7 @@ async fn schedules_and_their_tasks_keep_unknown_fields() {
 
     // New options replace all of the old ones, but the schedule keeps its own unknown fields.
     let changed = ScheduleDefinition::every("s", HOUR).options(TaskOptions::new().priority(1));
-    schedules.add_definition(&changed).await.expect("replace");
+    schedules.add(&changed).await.expect("replace");
     let head = header(&client, &path).await;
     assert_eq!((&head["state"], &head["task"]["later"]), (&later(), &Value::Null));
     assert_eq!(head["every_ms"], 3_600_000);

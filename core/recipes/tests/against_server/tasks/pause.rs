@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use pinfold_recipes::{Latency, QueueCounts, SubmitOptions, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{Latency, QueueCounts, TaskId, TaskOptions, TaskQueue};
 
 use crate::fixture::{
     Fixture, SESSION_TIMEOUT, connect_with_short_session, next_assignment, start_master,
@@ -12,8 +12,8 @@ use crate::fixture::{
 };
 
 async fn submitted(queue: &TaskQueue) -> TaskId {
-    let options = SubmitOptions::default();
-    queue.submit(Bytes::from_static(b"p"), options).await.expect("submit")
+    let options = TaskOptions::new();
+    queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit")
 }
 
 /// Waits until the master or the claiming client has seen all earlier tasks, and returns the number

@@ -1,8 +1,10 @@
 //! Tests of the progress stream that a submitter reads.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::FutureExt;
-use pinfold_recipes::{Progress, SubmitOptions, TaskQueue};
+use pinfold_recipes::{Progress, TaskOptions, TaskQueue};
 
 use crate::fixture::{Fixture, connect};
 
@@ -18,8 +20,8 @@ async fn progress_is_streamed_until_the_task_finishes() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let options = SubmitOptions { initial_backoff_ms: 0, ..SubmitOptions::default() };
-    let task = queue.submit(Bytes::new(), options).await.expect("submit");
+    let options = TaskOptions::new().initial_backoff(Duration::ZERO);
+    let task = queue.submit_with(Bytes::new(), options).await.expect("submit");
     let user = TaskQueue::new(fixture.client().await, &root);
     let mut progress = user.progress(&task);
     let claim = queue.claim("w").await.expect("claim a task");
@@ -47,7 +49,7 @@ async fn latest_progress_arrives_after_a_reconnect() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let proxy = fixture.proxy();
     let mut progress = TaskQueue::new(connect(proxy.address()).await, &root).progress(&task);
     let claim = queue.claim("w").await.expect("claim a task");
@@ -72,7 +74,7 @@ async fn closing_the_session_ends_the_stream_with_an_error() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let mut progress = queue.progress(&task);
     client.close().await.expect("close");
     let error = progress.next().await.expect("receive an item").expect_err("session is closed");
@@ -89,7 +91,7 @@ async fn progress_from_a_dropped_future_is_deleted_with_the_task() {
     let client = fixture.client().await;
     let other = fixture.client().await;
     let queue = TaskQueue::new(client, &root);
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
     assert!(Box::pin(claim.progress(b"half")).as_mut().now_or_never().is_none());
     let path = format!("{root}/progress/{task}");

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Options, Outcome};
-use pinfold_recipes::{MAX_PAYLOAD, QueueCounts, SubmitOptions, TaskQueue, submit};
+use pinfold_recipes::{MAX_PAYLOAD, QueueCounts, TaskOptions, TaskQueue, submit};
 
 use crate::fixture::{Fixture, MULTI, children, connect, connect_with_short_session};
 
@@ -97,8 +97,8 @@ async fn failures_count_as_attempts_but_releases_do_not() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let options = SubmitOptions { max_attempts: Some(2), ..SubmitOptions::default() };
-    let task = queue.submit(Bytes::from_static(b"p"), options).await.expect("submit");
+    let options = TaskOptions::new().max_attempts(2);
+    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
     claim.release().await.expect("release the task");
     let claim = queue.claim("w").await.expect("claim a task");
@@ -118,7 +118,7 @@ async fn claiming_worker_reclaims_tasks_of_a_vanished_worker() {
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
     let lost = TaskQueue::new(connect_with_short_session(proxy.address()).await, &root);
-    let task = lost.submit(Bytes::from_static(b"p"), SubmitOptions::default()).await;
+    let task = lost.submit_with(Bytes::from_static(b"p"), TaskOptions::new()).await;
     let task = task.expect("submit");
     let claim = lost.claim("a").await.expect("claim a task");
     proxy.silence();
@@ -180,7 +180,7 @@ async fn search_after_a_lost_reply_skips_older_tasks() {
     let options = Options { max_reply: 1_000, ..Options::new(proxy.address()) };
     let queue = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
     proxy.cut_after(MULTI);
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     assert!(proxy.was_cut());
     before.push(task);
     assert!(before.is_sorted(), "{before:?}");
@@ -193,18 +193,18 @@ async fn submit_is_maybe_applied_if_the_search_fails() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let others = TaskQueue::new(fixture.client().await, &root);
-    others.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    others.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let proxy = fixture.proxy();
     let options = Options { max_reply: 1_000, ..Options::new(proxy.address()) };
     let queue = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
     proxy.cut_after(MULTI);
     let lost = queue
-        .submit(vec![0; 2_000].into(), SubmitOptions::default())
+        .submit_with(vec![0; 2_000].into(), TaskOptions::new())
         .await
         .expect_err("the task exceeds max_reply");
     assert_eq!((lost.name(), lost.outcome()), ("MARSHALLING_ERROR", Outcome::MaybeApplied));
     assert!(lost.message().contains("max_reply"), "{lost}");
-    queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit again");
+    queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit again");
 }
 
 #[tokio::test]
@@ -213,8 +213,8 @@ async fn complete_reports_success_after_a_lost_reply() {
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
-    let options = SubmitOptions::default();
-    let task = queue.submit(Bytes::from_static(b"p"), options).await.expect("submit");
+    let options = TaskOptions::new();
+    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
     proxy.cut_after(MULTI);
     claim.complete(Bytes::from_static(b"r")).await.expect("commit the result");
@@ -232,7 +232,7 @@ async fn commit_is_maybe_applied_if_result_is_forgotten_before_reconnect() {
     let proxy = fixture.proxy();
     let direct = fixture.client().await;
     let submitter = TaskQueue::new(direct, &root);
-    let task = submitter.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = submitter.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let client = connect(proxy.address()).await;
     let claim = TaskQueue::new(client, &root).claim("w").await.expect("claim a task");
     proxy.close_after(MULTI);
@@ -253,11 +253,11 @@ async fn oversized_payloads_and_invalid_ids_are_rejected() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let large = Bytes::from(vec![0; MAX_PAYLOAD + 1]);
-    let error = queue.submit(large, SubmitOptions::default()).await.expect_err("too large");
+    let error = queue.submit_with(large, TaskOptions::new()).await.expect_err("too large");
     assert_eq!(error.name(), "INVALID_ARGUMENT");
     assert!(error.message().contains("1000001") && error.message().contains("1000000"));
     let largest = Bytes::from(vec![7; MAX_PAYLOAD]);
-    let task = queue.submit(largest.clone(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(largest.clone(), TaskOptions::new()).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim the largest payload");
     assert_eq!(claim.payload.len(), MAX_PAYLOAD);
     claim.complete(largest).await.expect("commit the largest result");

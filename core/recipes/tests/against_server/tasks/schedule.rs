@@ -1,11 +1,11 @@
 //! Tests of task scheduling against a real server: priorities, delays, abilities, backoff and
 //! deadlines.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use pinfold_client::Client;
-use pinfold_recipes::{
-    Cause, Failure, SubmitOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
-};
+use pinfold_recipes::{Cause, Failure, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions};
 
 use crate::fixture::{
     Fixture, connect, next_assignment, start_master, start_worker, wait_until_elected,
@@ -15,8 +15,8 @@ fn body(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-fn plain() -> SubmitOptions {
-    SubmitOptions::default()
+fn plain() -> TaskOptions {
+    TaskOptions::new()
 }
 
 async fn worker_with(client: &Client, root: &str, id: &str, abilities: &[&str]) -> Worker {
@@ -35,15 +35,15 @@ async fn revoked(worker: &Worker) -> (i64, Cause, String) {
 }
 
 /// Returns tasks whose order does not depend on when the delay of `late` ends.
-fn batch() -> Vec<(Bytes, SubmitOptions)> {
+fn batch() -> Vec<(Bytes, TaskOptions)> {
     vec![
-        (body("tomorrow"), SubmitOptions { delay_ms: 86_400_000, priority: 9, ..plain() }),
-        (body("late"), SubmitOptions { delay_ms: 700, priority: -2, ..plain() }),
-        (body("low"), SubmitOptions { priority: -1, ..plain() }),
+        (body("tomorrow"), plain().delay(Duration::from_secs(86_400)).priority(9)),
+        (body("late"), plain().delay(Duration::from_millis(700)).priority(-2)),
+        (body("low"), plain().priority(-1)),
         (body("first"), plain()),
         (body("second"), plain()),
-        (body("high"), SubmitOptions { priority: 5, ..plain() }),
-        (body("gpu"), SubmitOptions { needs: vec!["gpu".into()], priority: 9, ..plain() }),
+        (body("high"), plain().priority(5)),
+        (body("gpu"), plain().needs(["gpu"]).priority(9)),
     ]
 }
 
@@ -56,7 +56,7 @@ async fn master_assigns_by_priority_delay_and_ability() {
     wait_until_elected(&leader).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let submitted = tokio::time::Instant::now();
-    queue.submit_batch(batch()).await.expect("submit");
+    queue.submit_batch_with(batch()).await.expect("submit");
     let w = worker_with(&client, &root, "w", &[]).await;
     let mut order = Vec::new();
     for _ in 0..5 {
@@ -79,12 +79,12 @@ async fn resumed_queue_starts_with_its_most_urgent_task() {
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     // A completed task shows that the master has finished its scan and is assigning.
-    queue.submit(body("p"), plain()).await.expect("submit");
+    queue.submit_with(body("p"), plain()).await.expect("submit");
     w.complete(&next_assignment(&w).await, Bytes::new()).await.expect("commit the result");
     queue.pause().await.expect("pause");
     let mut burst = vec![(body("normal"), plain()); 1_000];
-    burst.push((body("urgent"), SubmitOptions { priority: 1, ..plain() }));
-    queue.submit_batch(burst).await.expect("submit");
+    burst.push((body("urgent"), plain().priority(1)));
+    queue.submit_batch_with(burst).await.expect("submit");
     queue.resume().await.expect("resume");
     assert_eq!(next_assignment(&w).await.payload, "urgent");
 }
@@ -95,7 +95,7 @@ async fn claims_follow_priority_delay_and_ability() {
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let submitted = tokio::time::Instant::now();
-    queue.submit_batch(batch()).await.expect("submit");
+    queue.submit_batch_with(batch()).await.expect("submit");
     for expected in ["high", "first", "second", "low", "late"] {
         let claim = queue.claim("w").await.expect("claim a task");
         assert_eq!(claim.payload, expected);
@@ -115,8 +115,8 @@ async fn failure_backs_off_and_fatal_failure_is_not_retried() {
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&client, &root, "w", 4).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions { initial_backoff_ms: 300, ..plain() };
-    let task = queue.submit(body("p"), options).await.expect("submit");
+    let options = plain().initial_backoff(Duration::from_millis(300));
+    let task = queue.submit_with(body("p"), options).await.expect("submit");
     let first = next_assignment(&w).await;
     let failed = tokio::time::Instant::now();
     w.fail(&first, "not yet").await.expect("fail the attempt");
@@ -139,13 +139,11 @@ async fn overdue_task_is_revoked_and_retried() {
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions {
-        start_to_close_ms: 400,
-        initial_backoff_ms: 0,
-        max_attempts: Some(2),
-        ..plain()
-    };
-    let task = queue.submit(body("p"), options).await.expect("submit");
+    let options = plain()
+        .start_to_close(Duration::from_millis(400))
+        .initial_backoff(Duration::ZERO)
+        .max_attempts(2);
+    let task = queue.submit_with(body("p"), options).await.expect("submit");
     let first = next_assignment(&w).await;
     let (token, cause, reason) = revoked(&w).await;
     assert_eq!((token, cause), (first.token, Cause::Deadline));
@@ -173,7 +171,7 @@ async fn released_task_goes_to_another_worker() {
     let a = start_worker(&client, &root, "a", 1).await;
     let b = start_worker(&client, &root, "b", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    queue.submit(body("p"), plain()).await.expect("submit");
+    queue.submit_with(body("p"), plain()).await.expect("submit");
     let (first, other) = tokio::select! {
         assignment = next_assignment(&a) => {
             a.release(&assignment).await.expect("release the task");
@@ -197,8 +195,9 @@ async fn worker_detects_reassignment_during_a_disconnect() {
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&connect(proxy.address()).await, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions { start_to_close_ms: 300, initial_backoff_ms: 0, ..plain() };
-    let task = queue.submit(body("p"), options).await.expect("submit");
+    let options =
+        plain().start_to_close(Duration::from_millis(300)).initial_backoff(Duration::ZERO);
+    let task = queue.submit_with(body("p"), options).await.expect("submit");
     let first = next_assignment(&w).await;
     proxy.close();
     let path = format!("{root}/assign/w/{task}");
@@ -224,8 +223,8 @@ async fn progress_resets_the_heartbeat_deadline() {
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions { heartbeat_ms: 1_500, max_attempts: Some(1), ..plain() };
-    let task = queue.submit(body("p"), options).await.expect("submit");
+    let options = plain().heartbeat(Duration::from_millis(1_500)).max_attempts(1);
+    let task = queue.submit_with(body("p"), options).await.expect("submit");
     let only = next_assignment(&w).await;
     let start = tokio::time::Instant::now();
     // Keep working for longer than the heartbeat timeout.
@@ -252,10 +251,10 @@ async fn missed_start_deadline_creates_a_dead_letter() {
     let root = fixture.root("app");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions { schedule_to_start_ms: 200, ..plain() };
-    let before = queue.submit(body("p"), options.clone()).await.expect("submit");
+    let options = plain().schedule_to_start(Duration::from_millis(200));
+    let before = queue.submit_with(body("p"), options.clone()).await.expect("submit");
     let _leader = start_master(&client, &root, "m").await;
-    let after = queue.submit(body("p"), options).await.expect("submit");
+    let after = queue.submit_with(body("p"), options).await.expect("submit");
     for task in [before, after] {
         let result = queue.result(&task).await.expect("get the dead letter");
         assert_eq!(result.result, Err("no worker took it within 200 ms".to_owned()));
@@ -268,17 +267,18 @@ async fn invalid_options_are_rejected() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let invalid = [
-        SubmitOptions { max_attempts: Some(0), ..plain() },
-        SubmitOptions { backoff_factor: 0.5, ..plain() },
-        SubmitOptions { backoff_factor: f64::NAN, ..plain() },
-        SubmitOptions { not_before_ms: Some(-1), ..plain() },
-        SubmitOptions { needs: vec![String::new()], ..plain() },
-        SubmitOptions { needs: vec!["x".repeat(4_000)], ..plain() },
-        SubmitOptions { key: Some(String::new()), ..plain() },
-        SubmitOptions { key: Some("k".repeat(256)), ..plain() },
+        plain().max_attempts(0),
+        plain().backoff_factor(0.5),
+        plain().backoff_factor(f64::NAN),
+        plain().not_before_ms(-1),
+        plain().needs([String::new()]),
+        plain().needs(["x".repeat(4_000)]),
+        plain().key(String::new()),
+        plain().key("k".repeat(256)),
     ];
     for options in invalid {
-        let error = queue.submit(Bytes::new(), options.clone()).await.expect_err("invalid options");
+        let error =
+            queue.submit_with(Bytes::new(), options.clone()).await.expect_err("invalid options");
         assert_eq!(error.name(), "INVALID_ARGUMENT", "{options:?}");
     }
 }

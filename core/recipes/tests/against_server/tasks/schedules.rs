@@ -2,9 +2,11 @@
 
 mod declared;
 
+use std::time::Duration;
+
 use pinfold_client::Client;
 use pinfold_recipes::{
-    MissedTimes, Overlap, Schedule, Schedules, SubmitOptions, TaskQueue, Timing,
+    MissedTimes, Overlap, ScheduleDefinition, Schedules, TaskOptions, TaskQueue,
 };
 
 use crate::fixture::{
@@ -45,6 +47,10 @@ fn is_complete(times: &[i64], every_ms: i64) -> bool {
     times.is_sorted_by(|one, next| next - one == every_ms)
 }
 
+fn often(name: &str) -> ScheduleDefinition {
+    ScheduleDefinition::every(name, Duration::from_millis(100)).payload("p")
+}
+
 #[tokio::test]
 async fn failover_neither_skips_nor_repeats_due_times() {
     let fixture = Fixture::start();
@@ -52,7 +58,7 @@ async fn failover_neither_skips_nor_repeats_due_times() {
     let client = fixture.client().await;
     let proxy = fixture.proxy();
     let schedules = Schedules::new(client.clone(), &root);
-    schedules.add("often", &Schedule::every(100, "p")).await.expect("add the schedule");
+    schedules.add(&often("often")).await.expect("add the schedule");
     let first =
         start_master(&connect_with_short_session(proxy.address()).await, &root, "first").await;
     wait_until_elected(&first).await;
@@ -78,7 +84,7 @@ async fn lost_replies_do_not_duplicate_scheduled_tasks() {
     let leader = start_master(&connect(proxy.address()).await, &root, "m").await;
     wait_until_elected(&leader).await;
     let schedules = Schedules::new(client.clone(), &root);
-    schedules.add("often", &Schedule::every(100, "p")).await.expect("add the schedule");
+    schedules.add(&often("often")).await.expect("add the schedule");
     for _ in 0..3 {
         proxy.cut_each(MULTI, 1).await;
         let done = due_times(&client, &root, "often").await.len();
@@ -107,8 +113,7 @@ async fn runs_are_skipped_while_the_previous_task_is_unfinished() {
     let client = fixture.client().await;
     let schedules = Schedules::new(client.clone(), &root);
     let path = format!("{root}/schedules/a@b");
-    let often = Schedule::every(100, "p");
-    schedules.add_with_overlap("a@b", &often, Overlap::Skip).await.expect("add the schedule");
+    schedules.add(&often("a@b").overlap(Overlap::Skip)).await.expect("add the schedule");
     let first = start_master(&client, &root, "first").await;
     wait_for_writes(&client, &path, 3).await;
     let submitted = due_times(&client, &root, "a@b").await;
@@ -121,15 +126,18 @@ async fn runs_are_skipped_while_the_previous_task_is_unfinished() {
     let _second = start_master(&client, &root, "second").await;
     wait_for_writes(&client, &path, 3).await;
     assert_eq!(due_times(&client, &root, "a@b").await, [0; 0]);
-    let listed = schedules.list_with_overlap().await.expect("list the schedules");
-    assert_eq!((listed[0].0.last_ms, listed[0].1), (Some(submitted[0]), Overlap::Skip));
+    let listed = schedules.list().await.expect("list the schedules");
+    assert_eq!(
+        (listed[0].last_ms, listed[0].schedule.get_overlap()),
+        (Some(submitted[0]), Overlap::Skip)
+    );
 
     claim.complete("done".into()).await.expect("commit the result");
     waiting(&client, &root, 1).await;
     let gap = due_times(&client, &root, "a@b").await[0] - submitted[0];
     assert!(gap >= 500 && gap % 100 == 0, "skipped runs should not be made up for: {gap} ms");
 
-    schedules.add("a@b", &often).await.expect("replace the schedule");
+    schedules.add(&often("a@b")).await.expect("replace the schedule");
     waiting(&client, &root, 3).await;
 }
 
@@ -146,7 +154,7 @@ async fn missed_due_times_follow_the_policy() {
         let schedules = Schedules::new(client.clone(), &root);
         // Add a second schedule that is due frequently. This creates the queue's parent znodes. The
         // schedule's tasks also show us when the master has started to submit tasks.
-        schedules.add("often", &Schedule::every(100, "p")).await.expect("add the schedule");
+        schedules.add(&often("often")).await.expect("add the schedule");
         let record = format!(
             "{{\"every_ms\":{HOUR_MS},\"missed\":{missed:?},\"task\":{{\"attempt\":1}},\
              \"since\":{stopped}}}\nhourly"
@@ -177,12 +185,17 @@ async fn schedule_can_be_added_replaced_and_removed() {
     let client = fixture.client().await;
     let schedules = Schedules::new(client.clone(), &root);
     assert_eq!(schedules.list().await.expect("list the schedules"), []);
-    let nightly = Schedule {
-        missed: MissedTimes::Skip,
-        options: SubmitOptions { priority: 5, needs: vec!["gpu".into()], ..Default::default() },
-        ..Schedule::cron("30 2 * * *", "Europe/Berlin", "report")
-    };
-    schedules.add("nightly", &nightly).await.expect("add the schedule");
+    let options = TaskOptions::new()
+        .priority(5)
+        .needs(["gpu"])
+        .fairness_key("acme")
+        .metadata([("team", "ops")]);
+    let nightly = ScheduleDefinition::cron("nightly", "30 2 * * *", "Europe/Berlin")
+        .payload("report")
+        .missed(MissedTimes::Skip)
+        .overlap(Overlap::Skip)
+        .options(options);
+    schedules.add(&nightly).await.expect("add the schedule");
     let listed = schedules.list().await.expect("list the schedules");
     let [one] = &listed[..] else { panic!("{listed:?}") };
     assert_eq!((one.name.as_str(), &one.schedule, one.is_paused), ("nightly", &nightly, false));
@@ -191,11 +204,11 @@ async fn schedule_can_be_added_replaced_and_removed() {
     let path = format!("{root}/schedules/nightly");
     let version = async || client.get(&path).await.expect("read the schedule").1.version;
     let initial = version().await;
-    schedules.add("nightly", &nightly).await.expect("resubmit");
+    schedules.add(&nightly).await.expect("resubmit");
     assert_eq!(version().await, initial, "an identical schedule should not be written");
     schedules.pause("nightly").await.expect("pause");
-    let hourly = Schedule::cron("@hourly", "UTC", "report");
-    schedules.add("nightly", &hourly).await.expect("replace the schedule");
+    let hourly = ScheduleDefinition::cron("nightly", "@hourly", "UTC").payload("report");
+    schedules.add(&hourly).await.expect("replace the schedule");
     assert_eq!(version().await, initial + 2);
     let listed = schedules.list().await.expect("list the schedules");
     assert_eq!((&listed[0].schedule, listed[0].is_paused), (&hourly, true));
@@ -216,12 +229,12 @@ async fn paused_schedule_runs_on_demand_and_resumes_without_catching_up() {
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
     let schedules = Schedules::new(client.clone(), &root);
-    schedules.add("often", &Schedule::every(100, "p")).await.expect("add the schedule");
+    schedules.add(&often("often")).await.expect("add the schedule");
     waiting(&client, &root, 2).await;
     schedules.pause("often").await.expect("pause");
     let before = due_times(&client, &root, "often").await;
     let task = schedules.run("often").await.expect("submit");
-    tokio::time::sleep(std::time::Duration::from_millis(350)).await;
+    tokio::time::sleep(Duration::from_millis(350)).await;
     assert_eq!(due_times(&client, &root, "often").await, before);
     let resumed = client.wall_ms();
     schedules.resume("often").await.expect("resume");
@@ -245,28 +258,25 @@ async fn invalid_schedule_error_names_the_field() {
     let root = fixture.root("app");
     let client = fixture.client().await;
     let schedules = Schedules::new(client.clone(), &root);
-    let daily = |payload: Vec<u8>| Schedule::cron("@daily", "UTC", payload);
-    let with = |options| Schedule { options, ..daily(vec![]) };
-    let plain = SubmitOptions::default;
-    for (name, schedule, expected) in [
-        ("a/b", daily(vec![]), "name \"a/b\""),
-        ("", daily(vec![]), "name \"\""),
-        ("a", Schedule::cron("0 24 * * *", "UTC", ""), "hour"),
-        ("a", Schedule::cron("@daily", "Mars/Olympus", ""), "zone"),
-        ("a", Schedule::every(0, ""), "every_ms"),
-        ("a", daily(vec![0; 500_001]), "payload"),
-        ("a", with(SubmitOptions { key: Some("k".into()), ..plain() }), "key"),
-        ("a", with(SubmitOptions { delay_ms: 1, ..plain() }), "delay_ms"),
-        ("a", with(SubmitOptions { max_attempts: Some(0), ..plain() }), "max_attempts"),
+    let daily = |name| ScheduleDefinition::cron(name, "@daily", "UTC");
+    let with = |options| daily("a").options(options);
+    for (schedule, expected) in [
+        (daily("a/b"), "name \"a/b\""),
+        (daily(""), "name \"\""),
+        (ScheduleDefinition::cron("a", "0 24 * * *", "UTC"), "hour"),
+        (ScheduleDefinition::cron("a", "@daily", "Mars/Olympus"), "zone"),
+        (ScheduleDefinition::every("a", Duration::ZERO), "every_ms"),
+        (daily("a").payload(vec![0; 500_001]), "payload"),
+        (with(TaskOptions::new().key("k")), "key"),
+        (with(TaskOptions::new().delay(Duration::from_millis(1))), "delay_ms"),
+        (with(TaskOptions::new().max_attempts(0)), "max_attempts"),
     ] {
-        let error = schedules.add(name, &schedule).await.expect_err(expected);
+        let error = schedules.add(&schedule).await.expect_err(expected);
         assert_eq!(error.name(), "INVALID_ARGUMENT", "{error}");
         assert!(error.message().contains(expected), "{error}");
     }
-    assert!(matches!(daily(vec![]).timing, Timing::Cron { .. }));
     // The largest allowed payload fits into the multi that submits the task.
-    let largest = Schedule { payload: vec![7; 500_000].into(), ..Schedule::every(100, "") };
-    schedules.add("large", &largest).await.expect("add the schedule");
+    schedules.add(&often("large").payload(vec![7; 500_000])).await.expect("add the schedule");
     let _leader = start_master(&client, &root, "m").await;
     waiting(&client, &root, 1).await;
 }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures::future::{FutureExt, join_all};
 use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_recipes::{
-    Failure, MasterEvent, PurgeOptions, SubmitOptions, TaskId, TaskOptions, TaskQueue, Worker,
-    WorkerOptions, to_json,
+    Failure, MasterEvent, PurgeOptions, TaskId, TaskOptions, TaskQueue, Worker, WorkerOptions,
+    to_json,
 };
 use pinfold_testkit::relay::Relay;
 
@@ -74,10 +74,10 @@ async fn readers_of_waiting_tasks_are_paced() {
     let queue = TaskQueue::new(fixture.client().await, root);
     // The small tasks at both ends must not mislead a reader about the size of the others.
     let small = || vec![Bytes::new(); 40];
-    let delayed = SubmitOptions { delay_ms: 3_600_000, ..SubmitOptions::default() };
+    let delayed = TaskOptions::new().delay(Duration::from_secs(3_600));
     let tasks = [small(), vec![large(); RECORDS], small()].concat();
     let tasks = tasks.into_iter().map(|payload| (payload, delayed.clone()));
-    queue.submit_batch(tasks.collect()).await.unwrap();
+    queue.submit_batch_with(tasks.collect()).await.unwrap();
     let open = |client| TaskQueue::new(client, root);
     let purge = PurgeOptions::new().dry_run(true);
     tokio::join!(

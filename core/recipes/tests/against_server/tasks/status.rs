@@ -1,10 +1,12 @@
 //! Tests of task status, and of waiting for a task that does not exist.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use pinfold_client::{Acl, Perms};
 use pinfold_recipes::{
-    Cause, Failure, SubmitOptions, TaskId, TaskOptions, TaskQueue, TaskState, TaskStatus, Worker,
-    WorkerEvent, WorkerOptions,
+    Cause, Failure, TaskId, TaskOptions, TaskQueue, TaskState, TaskStatus, Worker, WorkerEvent,
+    WorkerOptions,
 };
 
 use crate::fixture::{
@@ -19,9 +21,8 @@ async fn status_reports_every_task_state() {
     let fixture = Fixture::start();
     let root = fixture.root("status");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let options =
-        SubmitOptions { max_attempts: Some(2), initial_backoff_ms: 10, ..SubmitOptions::default() };
-    let task = queue.submit(Bytes::from_static(b"p"), options).await.expect("submit");
+    let options = TaskOptions::new().max_attempts(2).initial_backoff(Duration::from_millis(10));
+    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     let status = async |place, attempt, worker: &str, setback: Option<(Cause, &str)>| {
         let task = task.clone();
         let worker = worker.to_owned();
@@ -63,7 +64,7 @@ async fn status_distinguishes_an_offer_from_a_running_task() {
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let status = async || queue.status(&task).await.expect("get the status").expect("find it");
     // On a slow machine, the master can withdraw an offer before the test starts it.
     loop {
@@ -94,7 +95,7 @@ async fn waiting_for_a_missing_task_fails_with_no_node() {
     assert_eq!(item.expect_err("no such task").code(), NO_NODE);
 
     // Forget a task while another call is waiting for its result.
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
     assert_eq!(claim.task, task);
     let waiting = tokio::spawn({
@@ -117,12 +118,12 @@ async fn status_explains_why_a_task_is_waiting() {
     let root = fixture.root("status");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let plain = SubmitOptions::default();
-    let options = SubmitOptions { name: Some("paint".to_owned()), ..plain.clone() };
-    let paint = queue.submit(Bytes::new(), options).await.expect("submit");
-    let late = SubmitOptions { delay_ms: 3_600_000, ..plain.clone() };
-    let late = queue.submit(Bytes::new(), late).await.expect("submit");
-    let any = queue.submit(Bytes::new(), plain).await.expect("submit");
+    let plain = TaskOptions::new();
+    let options = plain.clone().name("paint");
+    let paint = queue.submit_with(Bytes::new(), options).await.expect("submit");
+    let late = plain.clone().delay(Duration::from_secs(3_600));
+    let late = queue.submit_with(Bytes::new(), late).await.expect("submit");
+    let any = queue.submit_with(Bytes::new(), plain).await.expect("submit");
     let waits_for = async |task: &TaskId| {
         queue.status(task).await.expect("get the status").expect("find the task").waits_for
     };

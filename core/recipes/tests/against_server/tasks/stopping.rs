@@ -155,7 +155,7 @@ async fn callers_see_a_cancellation_before_the_handler_has_ended() {
     let selected = queue.select_jobs(&JobSelection::new([JobState::Cancelled])).await.unwrap();
     assert_eq!(selected, std::slice::from_ref(task));
     let pending = queue.dead_letter(task).await.unwrap().unwrap();
-    assert_eq!((pending.options.max_attempts, stage.names("dead").await.len()), (Some(7), 0));
+    assert_eq!((pending.options.get_max_attempts(), stage.names("dead").await.len()), (Some(7), 0));
 
     // The handler has not noticed, and its result is discarded.
     let error = stage.worker.worker().complete(&running, Bytes::new()).await.unwrap_err();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use pinfold_client::{Acl, Client, Error, Options, Outcome, Perms};
-use pinfold_recipes::{Queue, SubmitOptions, TaskId, TaskQueue, delete_tree};
+use pinfold_recipes::{Queue, TaskId, TaskOptions, TaskQueue, delete_tree};
 use pinfold_server::embedded::Server;
 use tokio::time::Instant;
 
@@ -13,12 +13,12 @@ use crate::fixture::{
     Fixture, MULTI, children, connect, connect_with_short_session, wait_for_expiry,
 };
 
-fn keyed(key: &str) -> SubmitOptions {
-    SubmitOptions { key: Some(key.to_owned()), ..SubmitOptions::default() }
+fn keyed(key: &str) -> TaskOptions {
+    TaskOptions::new().key(key)
 }
 
 async fn submit(queue: &TaskQueue) -> Result<TaskId, Error> {
-    queue.submit(Bytes::new(), SubmitOptions::default()).await
+    queue.submit_with(Bytes::new(), TaskOptions::new()).await
 }
 
 /// Waits for the next task, completes it and returns its ID.
@@ -78,17 +78,18 @@ async fn one_key_for_different_payloads_is_rejected() {
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let batch =
         |payloads: [&'static str; 2]| payloads.map(|payload| (payload.into(), keyed("k"))).to_vec();
-    let error = queue.submit_batch(batch(["a", "b"])).await.expect_err("one key for two tasks");
+    let error =
+        queue.submit_batch_with(batch(["a", "b"])).await.expect_err("one key for two tasks");
     assert!(error.message().contains("payloads 1 and 2"), "{error}");
     assert_eq!(queue.counts().await.expect("get the counts").waiting, 0);
-    let tasks = queue.submit_batch(batch(["a", "a"])).await.expect("submit one task twice");
+    let tasks = queue.submit_batch_with(batch(["a", "a"])).await.expect("submit one task twice");
     assert_eq!(tasks[0], tasks[1]);
 }
 
 #[tokio::test]
 async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
     let fixture = Fixture::start();
-    for options in [SubmitOptions::default(), keyed("k")] {
+    for options in [TaskOptions::new(), keyed("k")] {
         let root = fixture.root("queue");
         let proxy = fixture.proxy();
         let direct = TaskQueue::new(fixture.client().await, &root);
@@ -100,7 +101,7 @@ async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
             assert!(direct.forget(&complete_next(&direct).await).await.expect("forget"));
             proxy.open();
         };
-        let (submitted, ()) = tokio::join!(queue.submit(Bytes::new(), options), forgetting);
+        let (submitted, ()) = tokio::join!(queue.submit_with(Bytes::new(), options), forgetting);
         assert_eq!(submitted.expect_err("no trace is left").outcome(), Outcome::MaybeApplied);
         assert_eq!(direct.counts().await.expect("get the counts").waiting, 0);
     }
@@ -128,7 +129,7 @@ async fn lost_request_is_sent_again_although_later_tasks_were_deleted() {
         // A later request of the same handle must not hide that the first one never arrived.
         submit(&queue).await.expect("submit")
     };
-    let lost = queue.submit(vec![0; 1_000].into(), SubmitOptions::default());
+    let lost = queue.submit_with(vec![0; 1_000].into(), TaskOptions::new());
     let (lost, later) = tokio::join!(lost, others);
     let mut tasks = [lost.expect("submit"), later];
     tasks.sort();
@@ -169,14 +170,14 @@ async fn client_submits_although_its_default_acl_only_lets_it_read() {
     let default_acl = vec![Acl::new(Perms::READ, "world", "anyone")];
     let options = Options { default_acl, ..Options::new(proxy.address()) };
     let queue = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
-    let task = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
-    assert_eq!(queue.submit(Bytes::new(), keyed("k")).await.expect("submit again"), task);
+    let task = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
+    assert_eq!(queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit again"), task);
     proxy.lose_requests();
     let cut = async {
         proxy.lost(1_000).await;
         proxy.cut();
     };
-    let lost = queue.submit(vec![0; 1_000].into(), SubmitOptions::default());
+    let lost = queue.submit_with(vec![0; 1_000].into(), TaskOptions::new());
     tokio::join!(lost, cut).0.expect("send the task again");
     assert_eq!(direct.counts().await.expect("get the counts").waiting, 3);
 }
@@ -271,14 +272,14 @@ async fn partly_applied_batches_report_maybe_applied() {
 async fn only_the_default_backoff_limit_yields_to_a_longer_initial_backoff() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    let slow = SubmitOptions { initial_backoff_ms: 300_000, ..SubmitOptions::default() };
-    let limited = SubmitOptions { max_backoff_ms: 10, ..slow.clone() };
-    for (options, limit) in [(slow, 300_000), (limited, 10), (SubmitOptions::default(), 60_000)] {
-        let task = queue.submit(Bytes::new(), options).await.expect("submit");
+    let slow = TaskOptions::new().initial_backoff(Duration::from_secs(300));
+    let limited = slow.clone().max_backoff(Duration::from_millis(10));
+    for (options, limit) in [(slow, 300_000), (limited, 10), (TaskOptions::new(), 60_000)] {
+        let task = queue.submit_with(Bytes::new(), options).await.expect("submit");
         // A dead letter shows the options that were stored with the task.
         queue.cancel(&task, "").await.expect("cancel");
         let letter = queue.dead_letter(&task).await.expect("read").expect("a dead letter");
-        assert_eq!(letter.options.max_backoff_ms, limit);
+        assert_eq!(letter.options.get_max_backoff().as_millis(), limit);
     }
 }
 

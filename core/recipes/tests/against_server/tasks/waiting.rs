@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{Cause, SubmitOptions, TaskQueue, delete_tree};
+use pinfold_recipes::{Cause, TaskOptions, TaskQueue, delete_tree};
 use tokio::time::sleep;
 
 use crate::fixture::{Fixture, connect_with_short_session, wait_for_expiry};
@@ -14,7 +14,7 @@ async fn result_and_progress_continue_in_a_new_session() {
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
     let direct = TaskQueue::new(fixture.client().await, &root);
-    let task = direct.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = direct.submit(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let client = connect_with_short_session(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let mut progress = queue.progress(&task);
@@ -41,7 +41,7 @@ async fn result_and_progress_fail_when_the_task_disappears() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let mut progress = queue.progress(&task);
     let deleting = async {
         // Let the waiters' first check, which comes after one second, find the task. If that check

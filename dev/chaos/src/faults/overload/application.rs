@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::{Buf, Bytes};
 use pinfold_client::{Error, ErrorCode};
 use pinfold_recipes::{
-    Assignment, Failure, Master, MasterOptions, SubmitOptions, TaskId, TaskQueue, Worker,
+    Assignment, Failure, Master, MasterOptions, TaskId, TaskOptions, TaskQueue, Worker,
     WorkerOptions,
 };
 use tokio::task::JoinSet;
@@ -140,7 +140,7 @@ impl Shared {
     async fn submit(&self, queue: &TaskQueue, bytes: usize) -> Result<Option<TaskId>, Error> {
         let (mut payload, number) = (vec![0; bytes], self.ledger().add_task());
         payload[..8].copy_from_slice(&(number as u64).to_be_bytes());
-        let submitted = queue.submit(payload.into(), SubmitOptions::default()).await;
+        let submitted = queue.submit_with(payload.into(), TaskOptions::new()).await;
         let Ledger { counts, tasks, .. } = &mut *self.ledger();
         match submitted {
             Ok(task) => {

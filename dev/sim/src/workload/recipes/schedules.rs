@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use pinfold_recipes::{MissedTimes, Schedule, Schedules};
+use pinfold_recipes::{MissedTimes, ScheduleDefinition, Schedules};
 use tokio::time::sleep;
 
 use super::User;
@@ -24,7 +24,7 @@ pub(super) async fn change((mut user, mut random): (User, Random)) {
             0 => schedules.remove(&name).await.map(drop),
             1 | 2 => schedules.pause(&name).await,
             3 | 4 => schedules.resume(&name).await,
-            _ => schedules.add(&name, &schedule(&mut random)).await,
+            _ => schedules.add(&schedule(&name, &mut random)).await,
         };
         if random.one_in(8) {
             user.revoke_first(&format!("{SCHEDULED}/master")).await;
@@ -41,12 +41,12 @@ pub(super) async fn change((mut user, mut random): (User, Random)) {
     user.check(|checks| checks.recipes.schedules.check_none_overdue());
 }
 
-fn schedule(random: &mut Random) -> Schedule {
+fn schedule(name: &str, random: &mut Random) -> ScheduleDefinition {
     let missed = *random.pick(&[MissedTimes::Once, MissedTimes::Skip]);
     let schedule = if random.one_in(6) {
-        Schedule::cron("* * * * *", "UTC", "")
+        ScheduleDefinition::cron(name, "* * * * *", "UTC")
     } else {
-        Schedule::every(300 + 100 * random.below(4), "")
+        ScheduleDefinition::every(name, Duration::from_millis(300 + 100 * random.below(4)))
     };
-    Schedule { missed, ..schedule }
+    schedule.missed(missed)
 }

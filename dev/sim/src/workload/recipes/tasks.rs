@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_recipes::{
-    Assignment, Claim, Failure, Master, MasterOptions, SubmitOptions, TaskId, TaskQueue, Worker,
+    Assignment, Claim, Failure, Master, MasterOptions, TaskId, TaskOptions, TaskQueue, Worker,
     WorkerEvent, WorkerOptions,
 };
 use tokio::task::{JoinHandle, JoinSet};
@@ -22,7 +22,7 @@ use crate::world::phase::Phase;
 
 /// The deadline for tasks that have one, in milliseconds. Some tasks deliberately take longer, so
 /// that they are reclaimed.
-const DEADLINE_MS: u64 = 700;
+const DEADLINE: Duration = Duration::from_millis(700);
 
 /// The number of tasks that a client claims and runs concurrently.
 const CONCURRENCY: usize = 2;
@@ -43,17 +43,25 @@ fn abilities(user: &User) -> Vec<String> {
 /// The ID of a submitted task, and a handle that completes when the task has finished.
 type Submitted = (TaskId, JoinHandle<()>);
 
-fn options(random: &mut Random) -> SubmitOptions {
-    SubmitOptions {
-        max_attempts: random.one_in(3).then(|| 1 + random.below(3) as u32),
-        initial_backoff_ms: 100,
-        delay_ms: if random.one_in(4) { random.below(800) } else { 0 },
-        priority: random.below(3) as i32,
-        schedule_to_start_ms: if random.one_in(8) { 2 * DEADLINE_MS } else { 0 },
-        start_to_close_ms: if random.one_in(3) { DEADLINE_MS } else { 0 },
-        heartbeat_ms: if random.one_in(8) { DEADLINE_MS } else { 0 },
-        ..SubmitOptions::default()
+fn options(random: &mut Random) -> TaskOptions {
+    let mut options = TaskOptions::new().initial_backoff(Duration::from_millis(100));
+    if random.one_in(3) {
+        options = options.max_attempts(1 + random.below(3) as u32);
     }
+    if random.one_in(4) {
+        options = options.delay(Duration::from_millis(random.below(800)));
+    }
+    options = options.priority(random.below(3) as i32);
+    if random.one_in(8) {
+        options = options.schedule_to_start(2 * DEADLINE);
+    }
+    if random.one_in(3) {
+        options = options.start_to_close(DEADLINE);
+    }
+    if random.one_in(8) {
+        options = options.heartbeat(DEADLINE);
+    }
+    options
 }
 
 /// Repeatedly submits tasks and checks their outcomes. Some of the tasks are cancelled.
@@ -74,20 +82,15 @@ pub(super) async fn submit((mut user, mut random): (User, Random), root: &'stati
 pub(super) async fn starve((mut user, _): (User, Random), root: &'static str) {
     // Limit the low-priority task to a single attempt. The run could end before a retry is
     // assigned.
-    let options = |priority, max_attempts| SubmitOptions {
-        priority,
-        max_attempts,
-        needs: vec![ABILITY.to_owned()],
-        ..SubmitOptions::default()
-    };
+    let options = |priority| TaskOptions::new().priority(priority).needs([ABILITY]);
     let mut urgent = JoinSet::new();
     let mut low_priority = None;
     while user.phase.is_busy() && low_priority.is_none() {
-        low_priority = user.submit_one(root, options(0, Some(1))).await;
+        low_priority = user.submit_one(root, options(0).max_attempts(1)).await;
     }
     let Some((_, low_priority)) = low_priority else { return };
     while !low_priority.is_finished() && !user.phase.is_closing() {
-        match user.submit_one(root, options(9, None)).await {
+        match user.submit_one(root, options(9)).await {
             Some((_, end)) => drop(urgent.spawn(end)),
             None => continue,
         }
@@ -181,16 +184,12 @@ pub(super) async fn run_claimers((mut user, mut random): (User, Random)) {
 impl User {
     /// Submits a task and waits for its outcome in the background. Returns `None` if submission
     /// fails.
-    async fn submit_one(
-        &mut self,
-        root: &'static str,
-        options: SubmitOptions,
-    ) -> Option<Submitted> {
+    async fn submit_one(&mut self, root: &'static str, options: TaskOptions) -> Option<Submitted> {
         self.serial += 1;
         let serial = self.serial;
         let queue = TaskQueue::new(self.client.clone(), root);
         let payload = Bytes::copy_from_slice(&serial.to_be_bytes());
-        match queue.submit(payload, options).await {
+        match queue.submit_with(payload, options).await {
             Ok(task) => {
                 let end = tokio::spawn(self.clone().await_outcome(root, task.clone(), serial));
                 Some((task, end))
@@ -267,7 +266,7 @@ impl User {
     }
 }
 
-/// Returns a random task duration, which is usually shorter than `DEADLINE_MS`.
+/// Returns a random task duration, which is usually shorter than `DEADLINE`.
 fn duration(random: &mut Random) -> Duration {
-    Duration::from_millis(if random.one_in(12) { 3 * DEADLINE_MS } else { random.below(250) })
+    if random.one_in(12) { 3 * DEADLINE } else { Duration::from_millis(random.below(250)) }
 }

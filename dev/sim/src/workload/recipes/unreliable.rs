@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_recipes::{
-    Assignment, Claim, Failure, HandlerOutcome, MasterOptions, OFFER_TIMEOUT, SubmitOptions,
-    TaskId, TaskQueue,
+    Assignment, Claim, Failure, HandlerOutcome, MasterOptions, OFFER_TIMEOUT, TaskId, TaskOptions,
+    TaskQueue,
 };
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -107,7 +107,7 @@ impl Script {
 
     /// Returns the options of a task. A healthy task gets one attempt, one for being next to a
     /// crash, and one for reaching a worker that runs tasks badly.
-    fn options(&self, kind: TaskKind) -> SubmitOptions {
+    fn options(&self, kind: TaskKind) -> TaskOptions {
         let hangs = self.misbehaviour == Misbehaviour::HangsInHandlers;
         let costs_attempt = hangs || self.misbehaviour == Misbehaviour::FailsEverything;
         let max_attempts = match kind {
@@ -116,12 +116,10 @@ impl Script {
             TaskKind::PoisonOnce | TaskKind::Overrunning => 1,
         };
         let has_limit = self.has_limits || kind == TaskKind::Overrunning;
-        SubmitOptions {
-            max_attempts: Some(max_attempts),
-            initial_backoff_ms: 100,
-            start_to_close_ms: if has_limit { LIMIT_MS } else { 0 },
-            ..SubmitOptions::default()
-        }
+        TaskOptions::new()
+            .max_attempts(max_attempts)
+            .initial_backoff(Duration::from_millis(100))
+            .start_to_close(Duration::from_millis(if has_limit { LIMIT_MS } else { 0 }))
     }
 }
 
@@ -198,12 +196,13 @@ async fn submit(mut user: User, script: Script, mut random: Random) {
             };
             user.serial += 1;
             let (serial, options) = (user.serial, script.options(kind));
-            let (is_healthy, max) = (kind == TaskKind::Healthy, options.max_attempts.unwrap_or(1));
+            let (is_healthy, max) =
+                (kind == TaskKind::Healthy, options.get_max_attempts().unwrap_or(1));
             user.recorder.with(|checks| checks.recipes.workers.on_submit(serial, is_healthy, max));
             batch.push(([&[kind as u8], &serial.to_be_bytes()[..]].concat().into(), options));
         }
         let queue = TaskQueue::new(user.client.clone(), UNRELIABLE);
-        if let Err(error) = queue.submit_batch(batch).await {
+        if let Err(error) = queue.submit_batch_with(batch).await {
             user.recover("submitting tasks", error).await;
         }
         sleep(Duration::from_millis(random.below(1_000))).await;

@@ -152,11 +152,10 @@ pub(crate) async fn run(command: &ScheduleCommand) -> Result<u8, Failure> {
 async fn execute(command: &ScheduleCommand, schedules: &Schedules) -> Result<u8, Failure> {
     let mut status = 0;
     match command {
-        ScheduleCommand::Add(add) => schedules.add_definition(&add.definition()).await?,
+        ScheduleCommand::Add(add) => schedules.add(&add.definition()).await?,
         ScheduleCommand::Ls(args) => {
-            let all = schedules.list_with_overlap().await?;
-            let lines: String =
-                all.iter().map(|(status, overlap)| line(status, *overlap, args.json)).collect();
+            let all = schedules.list().await?;
+            let lines: String = all.iter().map(|status| line(status, args.json)).collect();
             print(&lines)?;
         }
         ScheduleCommand::Rm(args) => {
@@ -209,11 +208,11 @@ impl Add {
     }
 }
 
-fn line(status: &ScheduleStatus, overlap: Overlap, json: bool) -> String {
+fn line(status: &ScheduleStatus, json: bool) -> String {
     let ScheduleStatus { name, schedule, is_paused, last_ms, next_ms } = status;
-    let skips_overlap = overlap == Overlap::Skip;
+    let skips_overlap = schedule.get_overlap() == Overlap::Skip;
     if json {
-        let (cron, zone, every_ms) = match &schedule.timing {
+        let (cron, zone, every_ms) = match schedule.get_timing() {
             Timing::Cron { cron, zone } => (Some(cron), Some(zone), None),
             Timing::Every { every_ms } => (None, None, Some(every_ms)),
         };
@@ -222,7 +221,7 @@ fn line(status: &ScheduleStatus, overlap: Overlap, json: bool) -> String {
             "cron": cron,
             "zone": zone,
             "every_ms": every_ms,
-            "missed": schedule.missed,
+            "missed": schedule.get_missed(),
             "skip_overlap": skips_overlap,
             "paused": is_paused,
             "last_ms": last_ms,
@@ -231,7 +230,7 @@ fn line(status: &ScheduleStatus, overlap: Overlap, json: bool) -> String {
         return format!("{line}\n");
     }
 
-    let timing = match &schedule.timing {
+    let timing = match schedule.get_timing() {
         Timing::Cron { cron, zone } => format!("{cron} {zone}"),
         Timing::Every { every_ms } => format!("every {every_ms} ms"),
     };

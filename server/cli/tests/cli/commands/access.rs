@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Acl, AddWatchMode, Client, CreateMode, Options, Perms};
-use pinfold_recipes::{Failure, Master, MasterOptions, SubmitOptions, TaskQueue};
+use pinfold_recipes::{Failure, Master, MasterOptions, TaskOptions, TaskQueue};
 use pinfold_recipes::{Worker, WorkerEvent, WorkerOptions};
 use pinfold_server::Server;
 use pinfold_state::acl::digest_id;
@@ -106,16 +107,16 @@ fn subcommands(server: &Server, prefix: &str) -> BTreeSet<String> {
 
 /// Gives a queue a result, three dead letters and two delayed tasks.
 async fn fill(queue: &TaskQueue) {
-    let keyed = |key: &str| SubmitOptions { key: Some(key.to_owned()), ..SubmitOptions::default() };
-    queue.submit("card".into(), keyed("order-1")).await.unwrap();
+    let keyed = |key: &str| TaskOptions::new().key(key);
+    queue.submit_with("card".into(), keyed("order-1")).await.unwrap();
     queue.claim("w").await.unwrap().complete("card".into()).await.unwrap();
     for key in ["retried", "replayed", "forgotten"] {
-        queue.submit("card".into(), keyed(key)).await.unwrap();
+        queue.submit_with("card".into(), keyed(key)).await.unwrap();
         queue.claim("w").await.unwrap().fail(Failure::fatal("card")).await.unwrap();
     }
     for _ in 0..2 {
-        let delayed = SubmitOptions { delay_ms: 3_600_000, ..SubmitOptions::default() };
-        queue.submit("card".into(), delayed).await.unwrap();
+        let delayed = TaskOptions::new().delay(Duration::from_secs(3_600));
+        queue.submit_with("card".into(), delayed).await.unwrap();
     }
 }
 
@@ -168,7 +169,7 @@ async fn assert_team_runs_every_task(shop: &Client, root: &str) {
     let queue = TaskQueue::new(shop.clone(), root);
     let dead = queue.counts().await.unwrap().dead;
     queue.resume().await.unwrap();
-    queue.submit("card".into(), SubmitOptions::default()).await.unwrap();
+    queue.submit_with("card".into(), TaskOptions::new()).await.unwrap();
     let (_master, worker) = start_team(shop, root).await;
     assert_eq!(queue.drain().await.unwrap().dead, dead, "{root}");
     worker.abort();

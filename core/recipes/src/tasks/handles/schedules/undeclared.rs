@@ -36,7 +36,6 @@ pub struct ScheduleInfo {
 
 impl ScheduleInfo {
     pub(crate) fn new(name: String, record: ScheduleRecord, now_ms: i64) -> ScheduleInfo {
-        let overlap = record.overlap();
         let is_declared = record.is_declared();
         let status = record.status(name, now_ms);
         ScheduleInfo {
@@ -44,7 +43,7 @@ impl ScheduleInfo {
             task: status.schedule.options.name.unwrap_or_default(),
             timing: status.schedule.timing,
             missed: status.schedule.missed,
-            skip_overlap: overlap == Overlap::Skip,
+            skip_overlap: status.schedule.overlap == Overlap::Skip,
             is_declared,
             is_paused: status.is_paused,
             last_ms: status.last_ms,
@@ -61,11 +60,11 @@ impl ScheduleInfo {
 
 #[doc(hidden)]
 impl Schedules {
-    /// Adds a schedule like [`Schedules::add_definition`], but does not replace a declared one.
+    /// Adds a schedule like [`Schedules::add`], but does not replace a declared one.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if a declared schedule has the name, and otherwise the same
-    /// errors as [`Schedules::add_definition`].
+    /// errors as [`Schedules::add`].
     pub async fn add_undeclared(&self, definition: &ScheduleDefinition) -> Result<(), Error> {
         self.add_if(definition, check_undeclared).await
     }

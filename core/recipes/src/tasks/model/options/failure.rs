@@ -46,6 +46,15 @@ impl TaskOptions {
 }
 
 impl StoredOptions {
+    /// Returns the options of the `on_failure` task, unless all are defaults or one is invalid.
+    pub(super) fn failure_options(&self) -> Option<TaskOptions> {
+        let stored = self.links.on_failure_options();
+        if stored.is_empty() {
+            return None;
+        }
+        serde_json::from_value(stored.into()).ok()
+    }
+
     /// Returns the header and the key policy of the `on_failure` task, submitted at `now_ms`.
     ///
     /// # Errors

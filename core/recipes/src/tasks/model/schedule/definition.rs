@@ -1,4 +1,4 @@
-//! The definition of a schedule: its builder, its JSON form and its released struct form.
+//! The definition of a schedule: its builder and its JSON form.
 
 use std::time::Duration;
 
@@ -8,7 +8,6 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::base::session::invalid_argument;
-use crate::tasks::model::options::submit_options::SubmitOptions;
 use crate::tasks::model::options::{TaskOptions, millis};
 use crate::tasks::model::schedule::due::{MissedTimes, Timing};
 
@@ -30,7 +29,7 @@ pub enum Overlap {
 /// the payload twice: once in the task and once in the schedule.
 pub const MAX_SCHEDULED_PAYLOAD: usize = 500_000;
 
-/// The definition of a recurring task, for [`crate::Schedules::add_definition`].
+/// The definition of a recurring task, for [`crate::Schedules::add`].
 ///
 /// ```
 /// use pinfold_recipes::{MissedTimes, Overlap, ScheduleDefinition, TaskOptions};
@@ -67,7 +66,15 @@ pub struct ScheduleDefinition {
 impl ScheduleDefinition {
     /// Defines the schedule `name`, which must be a valid znode name and unique within the queue.
     pub fn new(name: impl Into<String>, timing: Timing) -> ScheduleDefinition {
-        ScheduleDefinition::from((name.into(), Schedule::new(timing, Bytes::new())))
+        ScheduleDefinition {
+            name: name.into(),
+            timing,
+            missed: MissedTimes::default(),
+            overlap: Overlap::default(),
+            payload: Bytes::new(),
+            options: TaskOptions::new(),
+            former_names: Vec::new(),
+        }
     }
 
     /// Defines a schedule by a cron expression and a time zone. See [`Timing::Cron`].
@@ -104,21 +111,35 @@ impl ScheduleDefinition {
     pub fn overlap(self, overlap: Overlap) -> ScheduleDefinition {
         ScheduleDefinition { overlap, ..self }
     }
-}
 
-/// Converts a schedule and its name.
-impl From<(String, Schedule)> for ScheduleDefinition {
-    fn from((name, schedule): (String, Schedule)) -> ScheduleDefinition {
-        let Schedule { timing, missed, payload, options } = schedule;
-        ScheduleDefinition {
-            name,
-            timing,
-            missed,
-            overlap: Overlap::Allow,
-            payload,
-            options: options.into(),
-            former_names: vec![],
-        }
+    /// Returns the name of the schedule.
+    pub fn get_name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the rule that determines when a task is submitted.
+    pub fn get_timing(&self) -> &Timing {
+        &self.timing
+    }
+
+    /// Returns the payload of each task.
+    pub fn get_payload(&self) -> &Bytes {
+        &self.payload
+    }
+
+    /// Returns the options of each task.
+    pub fn get_options(&self) -> &TaskOptions {
+        &self.options
+    }
+
+    /// Returns the policy for due times that were missed.
+    pub fn get_missed(&self) -> MissedTimes {
+        self.missed
+    }
+
+    /// Returns the policy for runs that are due while the previous task is unfinished.
+    pub fn get_overlap(&self) -> Overlap {
+        self.overlap
     }
 }
 
@@ -177,45 +198,5 @@ impl TryFrom<DefinitionJson> for ScheduleDefinition {
             options: options.name(json.task),
             former_names: json.former_names.unwrap_or_default(),
         })
-    }
-}
-
-/// The definition of a recurring task as a struct.
-///
-/// This struct cannot gain fields, so new options are only available in [`ScheduleDefinition`].
-#[derive(Clone, Debug, PartialEq)]
-pub struct Schedule {
-    /// The rule that determines when a task is submitted.
-    pub timing: Timing,
-    /// The policy for due times that were missed because no master was running.
-    pub missed: MissedTimes,
-    /// The payload of each task, of at most [`MAX_SCHEDULED_PAYLOAD`] bytes.
-    pub payload: Bytes,
-    /// The options of each task. `key`, `delay_ms` and `not_before_ms` must not be set.
-    pub options: SubmitOptions,
-}
-
-impl Schedule {
-    /// Creates a schedule from a cron expression and a time zone. See [`Timing::Cron`].
-    pub fn cron(
-        cron: impl Into<String>,
-        zone: impl Into<String>,
-        payload: impl Into<Bytes>,
-    ) -> Schedule {
-        Schedule::new(Timing::Cron { cron: cron.into(), zone: zone.into() }, payload)
-    }
-
-    /// Creates a schedule with a fixed interval. See [`Timing::Every`].
-    pub fn every(every_ms: u64, payload: impl Into<Bytes>) -> Schedule {
-        Schedule::new(Timing::Every { every_ms }, payload)
-    }
-
-    fn new(timing: Timing, payload: impl Into<Bytes>) -> Schedule {
-        Schedule {
-            timing,
-            missed: MissedTimes::default(),
-            payload: payload.into(),
-            options: SubmitOptions::default(),
-        }
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::payload::{check_size_limit, decode, encode};
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::model::schedule::definition::{
-    MAX_SCHEDULED_PAYLOAD, Overlap, Schedule, ScheduleDefinition,
+    MAX_SCHEDULED_PAYLOAD, Overlap, ScheduleDefinition,
 };
 use crate::tasks::model::schedule::due::{MissedTimes, Plan, Timing};
 use crate::tasks::record::compact::CompactId;
@@ -21,7 +21,7 @@ use crate::tasks::record::{TaskHead, UnknownFields, is_default};
 /// submits a task. It keeps the template's ID, and replaces the ID in every task.
 const SKIP_OVERLAP: &str = "skip-overlap";
 
-/// The flag of a schedule that [`crate::Schedules::declare`] manages.
+/// The flag of a schedule that [`crate::Schedules::declare_definitions`] manages.
 const DECLARED: &str = "declared";
 
 /// The definition and current state of a schedule.
@@ -30,7 +30,7 @@ pub struct ScheduleStatus {
     /// The name of the schedule.
     pub name: String,
     /// The definition that was added under this name.
-    pub schedule: Schedule,
+    pub schedule: ScheduleDefinition,
     /// Whether the schedule is paused. A paused schedule submits no tasks.
     pub is_paused: bool,
     /// The last due time for which a task was submitted, in milliseconds since the Unix epoch.
@@ -219,12 +219,16 @@ impl ScheduleRecord {
     pub(crate) fn status(self, name: String, now_ms: i64) -> ScheduleStatus {
         let next_ms =
             self.plan(now_ms).ok().and_then(|plan| plan.due.first().copied().or(plan.next));
+        let overlap = self.overlap();
         let ScheduleHead { timing, missed, task, last_ms, is_paused, .. } = self.head;
-        let payload = self.payload;
-        let options = TaskOptions::from_head(&task).into_submit_options();
+        let schedule = ScheduleDefinition::new(&name, timing)
+            .missed(missed)
+            .overlap(overlap)
+            .payload(self.payload)
+            .options(TaskOptions::from_head(&task));
         ScheduleStatus {
             name,
-            schedule: Schedule { timing, missed, payload, options },
+            schedule,
             is_paused,
             last_ms: (last_ms != 0).then_some(last_ms),
             next_ms,

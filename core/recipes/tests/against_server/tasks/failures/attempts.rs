@@ -7,7 +7,7 @@ use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::{
-    Assignment, Cause, Failure, MasterEvent, SubmitOptions, TaskId, TaskQueue, TaskState, Worker,
+    Assignment, Cause, Failure, MasterEvent, TaskId, TaskOptions, TaskQueue, TaskState, Worker,
     WorkerEvent,
 };
 
@@ -16,15 +16,14 @@ use crate::fixture::{
     start_worker,
 };
 
-fn attempts(max_attempts: u32) -> SubmitOptions {
-    let max_attempts = Some(max_attempts);
-    SubmitOptions { max_attempts, initial_backoff_ms: 0, ..SubmitOptions::default() }
+fn attempts(max_attempts: u32) -> TaskOptions {
+    TaskOptions::new().max_attempts(max_attempts).initial_backoff(Duration::ZERO)
 }
 
 async fn submit(queue: &TaskQueue, count: usize, max_attempts: u32) -> Vec<TaskId> {
     let mut tasks = Vec::new();
     for _ in 0..count {
-        tasks.push(queue.submit(Bytes::new(), attempts(max_attempts)).await.expect("submit"));
+        tasks.push(queue.submit_with(Bytes::new(), attempts(max_attempts)).await.expect("submit"));
     }
     tasks
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::Client;
-use pinfold_recipes::{Cause, Failure, Master, MasterOptions, SubmitOptions, TaskId, TaskQueue};
+use pinfold_recipes::{Cause, Failure, Master, MasterOptions, TaskId, TaskOptions, TaskQueue};
 
 use crate::fixture::{Fixture, MULTI, children, connect, wait_until_elected};
 
@@ -12,28 +12,26 @@ fn body(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-fn custom_options() -> SubmitOptions {
-    SubmitOptions {
-        max_attempts: Some(2),
-        initial_backoff_ms: 10,
-        priority: 3,
-        key: Some("k".to_owned()),
-        heartbeat_ms: 60_000,
-        ..SubmitOptions::default()
-    }
+fn custom_options() -> TaskOptions {
+    TaskOptions::new()
+        .max_attempts(2)
+        .initial_backoff(Duration::from_millis(10))
+        .priority(3)
+        .key("k")
+        .heartbeat(Duration::from_secs(60))
 }
 
 /// Submits a task and fails it permanently.
-async fn dead(queue: &TaskQueue, payload: &'static str, options: SubmitOptions) -> TaskId {
-    let task = queue.submit(body(payload), options).await.expect("submit");
+async fn dead(queue: &TaskQueue, payload: &'static str, options: TaskOptions) -> TaskId {
+    let task = queue.submit_with(body(payload), options).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
     assert_eq!(claim.task, task);
     claim.fail(Failure::fatal(format!("{payload} failed"))).await.expect("fail the task");
     task
 }
 
-async fn done(queue: &TaskQueue, options: SubmitOptions) -> TaskId {
-    let task = queue.submit(body("p"), options).await.expect("submit");
+async fn done(queue: &TaskQueue, options: TaskOptions) -> TaskId {
+    let task = queue.submit_with(body("p"), options).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
     claim.complete(Bytes::new()).await.expect("commit the result");
     task
@@ -47,8 +45,8 @@ async fn dead_letters_include_details_and_are_paginated() {
     let queue = TaskQueue::new(client.clone(), &root);
     assert_eq!(queue.dead_letters(None, 10).await.expect("list without a root"), []);
     let first = dead(&queue, "one", custom_options()).await;
-    let second = dead(&queue, "two", SubmitOptions::default()).await;
-    let third = queue.submit(body("three"), SubmitOptions::default()).await.expect("submit");
+    let second = dead(&queue, "two", TaskOptions::new()).await;
+    let third = queue.submit_with(body("three"), TaskOptions::new()).await.expect("submit");
     queue.cancel(&third, "no more").await.expect("cancel");
     let letters = queue.dead_letters(None, 10).await.expect("list dead letters");
     let tasks: Vec<&TaskId> = letters.iter().map(|letter| &letter.task).collect();
@@ -84,7 +82,7 @@ async fn replay_creates_a_task_with_the_same_options_and_key() {
     let again = queue.replay(&task).await.expect("replay");
     assert!(again > task);
     assert_eq!(queue.dead_letter(&task).await.expect("send the query"), None);
-    let same = queue.submit(Bytes::new(), custom_options()).await.expect("resubmit");
+    let same = queue.submit_with(Bytes::new(), custom_options()).await.expect("resubmit");
     assert_eq!(same, again);
     let claim = queue.claim("w").await.expect("claim a task");
     assert_eq!((&claim.task, claim.attempt, &claim.payload), (&again, 1, &body("one")));
@@ -105,7 +103,7 @@ async fn replay_creates_one_task_despite_lost_replies_and_races() {
     let direct = TaskQueue::new(fixture.client().await, &root);
     let proxy = fixture.proxy();
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
-    for options in [custom_options(), SubmitOptions::default()] {
+    for options in [custom_options(), TaskOptions::new()] {
         let task = dead(&direct, "p", options).await;
         proxy.cut_after(MULTI);
         let again = queue.replay(&task).await.expect("replay");
@@ -131,9 +129,9 @@ async fn dead_letters_are_replayed_by_cause_and_in_order() {
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     // The replay of a task with a key takes one more read, which must not change the order.
     let keyed = dead(&queue, "first", custom_options()).await;
-    let cancelled = queue.submit(body("unwanted"), SubmitOptions::default()).await.expect("submit");
+    let cancelled = queue.submit_with(body("unwanted"), TaskOptions::new()).await.expect("submit");
     queue.cancel(&cancelled, "").await.expect("cancel");
-    let plain = dead(&queue, "second", SubmitOptions::default()).await;
+    let plain = dead(&queue, "second", TaskOptions::new()).await;
     let causes = ["failed", "deadline"].map(|name| name.parse::<Cause>().expect("a known cause"));
     assert_eq!(queue.dead_tasks(&causes).await.expect("list"), [keyed, plain.clone()]);
     let replayed = queue.replay_dead(&causes).await.expect("replay");
@@ -159,7 +157,7 @@ async fn forgetting_a_task_frees_its_key() {
     assert_ne!(second, first);
     assert!(queue.forget(&second).await.expect("forget"));
     assert!(children(&client, &format!("{root}/keys")).await.is_empty());
-    let third = queue.submit(body("three"), custom_options()).await.expect("submit");
+    let third = queue.submit_with(body("three"), custom_options()).await.expect("submit");
     assert!(!queue.forget(&third).await.expect("find a waiting task"));
     assert_eq!(queue.counts().await.expect("get the counts").waiting, 1);
     // The call still reports success if its reply is lost.
@@ -178,7 +176,7 @@ async fn results_and_dead_letters_are_forgotten_separately() {
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     for _ in 0..3 {
-        done(&queue, SubmitOptions::default()).await;
+        done(&queue, TaskOptions::new()).await;
     }
     dead(&queue, "p", custom_options()).await;
     assert_eq!(queue.forget_results(Duration::from_secs(3_600)).await.expect("forget"), 0);
@@ -205,14 +203,14 @@ async fn leading_master_enforces_retention() {
     let root = fixture.root("app");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    done(&queue, SubmitOptions { key: Some("done".to_owned()), ..custom_options() }).await;
+    done(&queue, custom_options().key("done")).await;
     let letter = dead(&queue, "p", custom_options()).await;
     let retention = Some(Duration::from_millis(100));
     let options = MasterOptions { retention, ..MasterOptions::new("m") };
     let leader = Master::start(&client, &root, options).await.expect("start a master");
     wait_until_elected(&leader).await;
     wait_until_empty(&client, &format!("{root}/results")).await;
-    done(&queue, SubmitOptions::default()).await;
+    done(&queue, TaskOptions::new()).await;
     wait_until_empty(&client, &format!("{root}/results")).await;
     assert_eq!(children(&client, &format!("{root}/keys")).await, ["k"]);
     assert!(

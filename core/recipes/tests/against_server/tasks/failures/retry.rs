@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{SubmitOptions, TaskQueue};
+use pinfold_recipes::{TaskOptions, TaskQueue};
 
 use crate::fixture::{Fixture, connect, next_assignment, start_master, start_worker};
 
@@ -18,9 +18,10 @@ async fn explicit_delay_replaces_the_backoff_and_the_attempt_counts() {
     let worker = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let submit = async |initial_backoff_ms| {
-        let max_attempts = Some(2);
-        let options = SubmitOptions { max_attempts, initial_backoff_ms, ..Default::default() };
-        queue.submit(Bytes::new(), options).await.expect("submit")
+        let options = TaskOptions::new()
+            .max_attempts(2)
+            .initial_backoff(Duration::from_millis(initial_backoff_ms));
+        queue.submit_with(Bytes::new(), options).await.expect("submit")
     };
     let retry = async |delay| {
         let assignment = next_assignment(&worker).await;
@@ -45,7 +46,7 @@ async fn stream_reports_a_retry_that_succeeded_while_it_was_disconnected() {
     let root = fixture.root("stream");
     let relay = fixture.proxy();
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = queue.submit("".into(), SubmitOptions::default()).await.unwrap();
+    let task = queue.submit_with("".into(), TaskOptions::new()).await.unwrap();
     queue.cancel(&task, "").await.unwrap();
     let mut results = TaskQueue::new(connect(relay.address()).await, &root).results();
     assert!(results.next().await.unwrap().unwrap().result.is_err());

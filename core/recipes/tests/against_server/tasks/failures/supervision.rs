@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{
-    Cause, SubmitOptions, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
-};
+use pinfold_recipes::{Cause, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions};
 
 use crate::fixture::{
     Fixture, connect_with_short_session, next_assignment, start_master, start_worker,
@@ -20,7 +18,7 @@ async fn suspect_stays_one_on_another_worker() {
     let first = start_worker(&client, &root, "first", 1).await;
     let second = start_worker(&client, &root, "second", 0).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let task = next_assignment(&first).await;
     assert!(!first.host().terms(&task).expect("held").is_suspect);
 
@@ -41,13 +39,11 @@ async fn reported_timeout_uses_an_attempt_without_draining_the_worker() {
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 2).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions {
-        max_attempts: Some(2),
-        start_to_close_ms: 15_000,
-        initial_backoff_ms: 0,
-        ..SubmitOptions::default()
-    };
-    let id = queue.submit(Bytes::new(), options).await.expect("submit");
+    let options = TaskOptions::new()
+        .max_attempts(2)
+        .start_to_close(Duration::from_secs(15))
+        .initial_backoff(Duration::ZERO);
+    let id = queue.submit_with(Bytes::new(), options).await.expect("submit");
     let task = next_assignment(&worker).await;
     let terms = worker.host().terms(&task).expect("held");
     assert_eq!((terms.time_limit, terms.is_last), (Some(Duration::from_secs(15)), false));
@@ -105,14 +101,14 @@ async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
     let worker = start_worker(&client, &root, "w", 2).await;
     worker.host().outlast_outages();
     let queue = TaskQueue::new(client.clone(), &root);
-    let id = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let id = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let first = next_assignment(&worker).await;
     assert!(worker.host().interrupt_handlers("stopping"));
     let event = worker.host().next_offer().await;
     assert!(matches!(event, Some(WorkerEvent::Revoked { token, .. }) if token == first.token));
 
     // The next task overtakes the interrupted one, whose slot is still taken.
-    let other = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let other = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let overtaking = next_assignment(&worker).await;
     assert_eq!(overtaking.task, other);
     let (_, stat) = client.get(&format!("{root}/assign/w/{id}")).await.expect("assignment");
@@ -133,10 +129,10 @@ async fn last_attempt_is_revoked_only_when_a_server_reports_the_expiry() {
         start_worker(&connect_with_short_session(proxy.address()).await, &root, "w", 2).await;
     worker.host().outlast_outages();
     let queue = TaskQueue::new(client.clone(), &root);
-    let once = SubmitOptions { max_attempts: Some(1), ..SubmitOptions::default() };
-    queue.submit(Bytes::new(), once).await.expect("submit");
+    let once = TaskOptions::new().max_attempts(1);
+    queue.submit_with(Bytes::new(), once).await.expect("submit");
     let last = next_assignment(&worker).await;
-    queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let first = next_assignment(&worker).await;
 
     proxy.close();

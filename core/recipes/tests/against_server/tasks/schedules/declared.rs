@@ -1,24 +1,25 @@
 //! Tests of the schedules that workers declare when they start.
 
+use std::time::Duration;
+
 use futures::future::try_join_all;
 use pinfold_client::ErrorKind;
-use pinfold_recipes::{DeclaredSchedule, Overlap, Schedule, Schedules, Timing, from_json};
+use pinfold_recipes::{Overlap, ScheduleDefinition, Schedules, TaskOptions, Timing, from_json};
 
 use crate::fixture::Fixture;
 
 const HOUR_MS: u64 = 3_600_000;
 
-fn declared(name: &str, task: &str, every_ms: u64) -> DeclaredSchedule {
-    let mut schedule = Schedule::every(every_ms, "{}");
-    schedule.options.name = Some(task.to_owned());
-    DeclaredSchedule::new(name, schedule)
+fn declared(name: &str, task: &str, every_ms: u64) -> ScheduleDefinition {
+    let schedule = ScheduleDefinition::every(name, Duration::from_millis(every_ms));
+    schedule.payload("{}").options(TaskOptions::new().name(task))
 }
 
 async fn intervals(schedules: &Schedules) -> Vec<(String, u64)> {
     let listed = schedules.list().await.expect("list the schedules").into_iter();
     listed
-        .map(|status| match status.schedule.timing {
-            Timing::Every { every_ms } => (status.name, every_ms),
+        .map(|status| match status.schedule.get_timing() {
+            Timing::Every { every_ms } => (status.name, *every_ms),
             timing => panic!("{timing:?}"),
         })
         .collect()
@@ -34,8 +35,8 @@ async fn workers_that_start_together_write_each_change_once() {
         workers.push(Schedules::new(fixture.client().await, &root));
     }
     let tasks = ["report".to_owned()];
-    let start = async |schedules: &[DeclaredSchedule]| {
-        let calls = workers.iter().map(|worker| worker.declare(&tasks, schedules));
+    let start = async |schedules: &[ScheduleDefinition]| {
+        let calls = workers.iter().map(|worker| worker.declare_definitions(&tasks, schedules));
         try_join_all(calls).await.expect("declare the schedules");
     };
     let version = async |name: &str| {
@@ -62,16 +63,18 @@ async fn declaring_keeps_manual_schedules_and_those_of_other_tasks() {
     let report = ["report".to_owned()];
     let mail = ["mail".to_owned()];
     let hourly = |name| declared(name, "report", HOUR_MS);
-    schedules.declare(&mail, &[declared("other", "mail", HOUR_MS)]).await.expect("declare");
-    schedules.declare(&report, &[hourly("edited")]).await.expect("declare");
-    let manual = declared("", "report", 2 * HOUR_MS).schedule;
+    schedules
+        .declare_definitions(&mail, &[declared("other", "mail", HOUR_MS)])
+        .await
+        .expect("declare");
+    schedules.declare_definitions(&report, &[hourly("edited")]).await.expect("declare");
     for name in ["edited", "manual"] {
-        schedules.add(name, &manual).await.expect("add the schedule");
+        schedules.add(&declared(name, "report", 2 * HOUR_MS)).await.expect("add the schedule");
     }
     let expected = intervals(&schedules).await;
     assert_eq!(expected.len(), 3);
     for declarations in [vec![hourly("edited"), hourly("manual")], vec![]] {
-        schedules.declare(&report, &declarations).await.expect("declare");
+        schedules.declare_definitions(&report, &declarations).await.expect("declare");
         assert_eq!(intervals(&schedules).await, expected);
     }
 }
@@ -87,9 +90,10 @@ async fn invalid_declaration_is_named_and_nothing_is_stored() {
         (declared("z/z", "report", HOUR_MS), "slash"),
         (declared("a", "report", HOUR_MS), "declared twice"),
     ] {
-        let start = format!("schedule {:?}: ", invalid.name);
+        let start = format!("schedule {:?}: ", invalid.get_name());
         let all = [declared("a", "report", HOUR_MS), invalid];
-        let error = schedules.declare(&tasks, &all).await.expect_err("invalid declaration");
+        let error =
+            schedules.declare_definitions(&tasks, &all).await.expect_err("invalid declaration");
         assert_eq!(error.kind(), ErrorKind::InvalidArgument);
         assert!(error.message().starts_with(&start) && error.message().contains(reason), "{error}");
     }
@@ -97,10 +101,10 @@ async fn invalid_declaration_is_named_and_nothing_is_stored() {
 
     let json = br#"[{"name":"a","task":"report","payload":"{}","cron":"@daily","every_ms":null,
         "skip_overlap":true,"options":{"max_attempts":5,"key":"","max_running":2}}]"#;
-    let all: Vec<DeclaredSchedule> = from_json(json).expect("valid JSON");
-    schedules.declare(&tasks, &all).await.expect("declare");
-    let (status, overlap) = schedules.list_with_overlap().await.expect("list").remove(0);
-    assert_eq!((status.schedule.options.max_attempts, overlap), (Some(5), Overlap::Skip));
-    assert_eq!(status.schedule.options.name.as_deref(), Some("report"));
-    assert_eq!(status.schedule.options.limit().map(|limit| limit.max_running), Some(2));
+    let all: Vec<ScheduleDefinition> = from_json(json).expect("valid JSON");
+    schedules.declare_definitions(&tasks, &all).await.expect("declare");
+    let stored = schedules.list().await.expect("list").remove(0).schedule;
+    let options = stored.get_options();
+    assert_eq!((options.get_max_attempts(), stored.get_overlap()), (Some(5), Overlap::Skip));
+    assert_eq!((options.get_name(), options.get_limit().max_running), (Some("report"), 2));
 }

@@ -203,7 +203,7 @@ async fn retry_does_not_overlap_another_run_of_its_schedule() {
     let flow = Flow::start(1).await;
     let schedules = Schedules::new(flow.client.clone(), &flow.root);
     let often = ScheduleDefinition::every("tick", Duration::from_millis(100));
-    schedules.add_definition(&often.overlap(Overlap::Skip)).await.unwrap();
+    schedules.add(&often.overlap(Overlap::Skip)).await.unwrap();
     let first = next_assignment(&flow.worker).await;
     flow.worker.fail(&first, Failure::fatal("broken")).await.unwrap();
     let second = next_assignment(&flow.worker).await;

@@ -56,7 +56,7 @@ async fn add_schedule(user: &User) -> Result<(), Error> {
         .payload(to_json(&call).unwrap_or_default())
         .options(TaskOptions::new().max_attempts(1))
         .overlap(Overlap::Skip);
-    schedules(user).add_definition(&schedule).await
+    schedules(user).add(&schedule).await
 }
 
 async fn submit(user: &User, script: Script, random: &mut Random) -> Result<(), Error> {
