@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use pinfold_client as core;
 use pinfold_recipes::{
-    FreeWorker, LeastLoaded, Master, MasterBuilder, MasterEvent, MasterOptions, Question,
-    RoundRobin, Strategy,
+    FreeWorker, LeastLoaded, Master, MasterEvent, MasterOptions, Question, RoundRobin, Strategy,
 };
 use serde_json::json;
 
@@ -48,11 +47,10 @@ impl Recipes {
                     strategy,
                     retention: retention_period(call.milliseconds("keep_results_ms")?),
                     dead_retention: retention_period(call.milliseconds("keep_dead_ms")?),
+                    max_results: call.u32("max_results")?.into(),
                     ..MasterOptions::new(call.text("id")?)
                 };
-                let builder =
-                    MasterBuilder::from(options).max_results(call.u32("max_results")?.into());
-                let master = builder.start(&self.session, &call.text("root")?).await?;
+                let master = Master::start(&self.session, &call.text("root")?, options).await?;
                 self.services.add::<Master>(ticket);
                 self.register(ticket, master);
                 Ok(Value::Recipe(ticket))

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use pinfold_recipes::inspect::KeyedTask;
 use pinfold_recipes::{
-    Cause, Latency, QueueCounts, QueueReport, SubmittedTask, TaskId, TaskOptions, TaskQueue,
+    Cause, Latency, QueueCounts, QueueMetrics, SubmittedTask, TaskId, TaskOptions, TaskQueue,
     TaskResult, TaskStatus,
 };
 use serde::Deserialize;
@@ -123,7 +123,7 @@ impl Recipes {
             }
             "counts" => return Ok(Value::Record(counts(queue.counts().await?))),
             "drain" => return Ok(Value::Record(counts(queue.drain().await?))),
-            "metrics" => return Ok(Value::Record(metrics(&queue.report().await?))),
+            "metrics" => return Ok(Value::Record(metrics(&queue.metrics().await?))),
             "expect_retention" => queue.expect_retention(
                 retention_period(call.milliseconds("keep_results_ms")?),
                 retention_period(call.milliseconds("keep_failed_ms")?),
@@ -224,7 +224,7 @@ fn long(number: u64) -> Field {
     Field::Long(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
-fn metrics(QueueReport { metrics, delayed, .. }: &QueueReport) -> Record {
+fn metrics(metrics: &QueueMetrics) -> Record {
     let counts = &metrics.counts;
     let oldest = metrics.oldest_waiting_ms;
     let mut fields = vec![
@@ -253,7 +253,7 @@ fn metrics(QueueReport { metrics, delayed, .. }: &QueueReport) -> Record {
         ("worked_max_ms", long(max_ms)),
         ("done_bytes", long(metrics.done_bytes)),
         ("dead_bytes", long(metrics.dead_bytes)),
-        ("delayed", long(*delayed)),
+        ("delayed", long(metrics.delayed)),
     ]);
     Record::new(fields)
 }

@@ -54,6 +54,9 @@ pub struct MasterOptions {
     /// How long to keep each dead letter. After this time, the master deletes the dead letter and
     /// its idempotence key. The default, `None`, keeps dead letters forever.
     pub dead_retention: Option<Duration>,
+    /// The maximum number of kept results. Twice a second, the master deletes the results that
+    /// exceed it, oldest first and whatever their retention. The default, 0, sets no limit.
+    pub max_results: u64,
 }
 
 impl Default for MasterOptions {
@@ -72,46 +75,8 @@ impl MasterOptions {
             strategy: Some(Arc::new(LeastLoaded)),
             retention: None,
             dead_retention: None,
+            max_results: 0,
         }
-    }
-}
-
-/// Starts a [`Master`] with the options that [`MasterOptions`] does not have.
-///
-/// ```no_run
-/// # use pinfold_recipes::{MasterBuilder, MasterOptions};
-/// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
-/// let builder = MasterBuilder::from(MasterOptions::new("m1")).max_results(100_000);
-/// let master = builder.start(&client, "/app").await?;
-/// # Ok(())
-/// # }
-/// ```
-#[derive(Clone, Debug, Default)]
-#[must_use]
-pub struct MasterBuilder {
-    options: MasterOptions,
-    max_results: u64,
-}
-
-impl From<MasterOptions> for MasterBuilder {
-    fn from(options: MasterOptions) -> MasterBuilder {
-        MasterBuilder { options, max_results: 0 }
-    }
-}
-
-impl MasterBuilder {
-    /// Limits the number of kept results. Twice a second, the master deletes the results that
-    /// exceed it, oldest first and whatever their retention. The default, 0, sets no limit.
-    pub fn max_results(self, max_results: u64) -> MasterBuilder {
-        MasterBuilder { max_results, ..self }
-    }
-
-    /// Starts the master like [`Master::start`].
-    ///
-    /// # Errors
-    /// Returns the same errors as [`Master::start`].
-    pub async fn start(self, client: &Client, root: &str) -> Result<Master, Error> {
-        Master::spawn(client, root, self).await
     }
 }
 
@@ -145,11 +110,6 @@ impl Master {
         root: &str,
         options: MasterOptions,
     ) -> Result<Master, Error> {
-        Master::spawn(client, root, options.into()).await
-    }
-
-    async fn spawn(client: &Client, root: &str, builder: MasterBuilder) -> Result<Master, Error> {
-        let MasterBuilder { options, max_results } = builder;
         let options = MasterOptions { id: resolve_id(client, &options.id)?, ..options };
         let layout = Layout::new(root);
         let client = &client.living();
@@ -162,7 +122,6 @@ impl Master {
         let candidate = Candidacy {
             layout,
             options,
-            max_results,
             events: Arc::clone(&events),
             answers: Arc::clone(&answers),
             is_muted: Arc::clone(&is_muted),
@@ -237,7 +196,6 @@ const REJOIN_DELAY: Duration = Duration::from_millis(200);
 struct Candidacy {
     layout: Layout,
     options: MasterOptions,
-    max_results: u64,
     events: Arc<EventQueue<MasterEvent>>,
     answers: Arc<EventQueue<Answer>>,
     is_muted: Arc<AtomicBool>,
@@ -340,7 +298,7 @@ impl Candidacy {
             max_attempts: self.options.max_attempts.max(1),
             retention: Policy {
                 age: self.options.retention,
-                max_count: Some(self.max_results).filter(|count| *count > 0),
+                max_count: Some(self.options.max_results).filter(|count| *count > 0),
             },
             dead_retention: Policy { age: self.options.dead_retention, max_count: None },
             strategy: self.options.strategy.as_deref(),

@@ -222,7 +222,7 @@ impl TaskOptions {
 
     /// Sets how long the task's result is kept, instead of [`crate::MasterOptions::retention`].
     /// With zero, the master deletes the result within a second, and `Duration::MAX` keeps it
-    /// forever. [`crate::MasterBuilder::max_results`] still applies.
+    /// forever. [`crate::MasterOptions::max_results`] still applies.
     pub fn keep_result(self, age: Duration) -> TaskOptions {
         TaskOptions { keep_result_ms: millis(age).max(1), ..self }
     }

@@ -44,10 +44,23 @@ fn children(stat: Option<Stat>) -> u64 {
 }
 
 /// A snapshot of a queue's metrics.
+///
+/// `due`, `delayed`, `blocked` and `running` divide the waiting and assigned tasks among the states
+/// of an App's jobs. They are estimated from a sample if more than 10,000 tasks or 16 MiB are
+/// waiting.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct QueueMetrics {
     /// The task and worker counts.
     pub counts: QueueCounts,
+    /// The number of tasks that wait only for a worker, a limit or the end of a pause.
+    pub due: u64,
+    /// The number of tasks that wait for a time, including retries during their backoff.
+    pub delayed: u64,
+    /// The number of tasks that wait for other tasks.
+    pub blocked: u64,
+    /// The number of tasks that a live worker has started.
+    pub running: u64,
     /// Whether the queue is paused.
     pub is_paused: bool,
     /// The longest time for which a waiting task has been due, in milliseconds. `None` if no task
@@ -63,25 +76,6 @@ pub struct QueueMetrics {
     pub done_bytes: u64,
     /// The estimated total size of all dead letters in bytes, extrapolated from the newest 64.
     pub dead_bytes: u64,
-}
-
-/// The metrics of a queue, including those that [`QueueMetrics`] has no field for.
-///
-/// The counts divide the waiting and assigned tasks among the states of an App's jobs. They are
-/// estimated from a sample if more than 10,000 tasks or 16 MiB are waiting.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct QueueReport {
-    /// The counts, latencies and storage use.
-    pub metrics: QueueMetrics,
-    /// The number of tasks that wait only for a worker, a limit or the end of a pause.
-    pub due: u64,
-    /// The number of tasks that wait for a time, including retries during their backoff.
-    pub delayed: u64,
-    /// The number of tasks that wait for other tasks.
-    pub blocked: u64,
-    /// The number of tasks that a live worker has started.
-    pub running: u64,
 }
 
 /// Latency statistics, computed from the most recent tasks that have a stored result.

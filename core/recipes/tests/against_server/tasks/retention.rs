@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp};
-use pinfold_recipes::{
-    Master, MasterBuilder, MasterOptions, TaskId, TaskOptions, TaskQueue, advance_sequences,
-};
+use pinfold_recipes::{Master, MasterOptions, TaskId, TaskOptions, TaskQueue, advance_sequences};
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
 
@@ -16,14 +14,14 @@ const HOUR: Duration = Duration::from_secs(3_600);
 /// The number of results in an old queue. Their names alone take 16 bytes each.
 const KEPT: u32 = 20_000;
 
-async fn lead(client: &Client, root: &str, builder: MasterBuilder) -> Master {
-    let master = builder.start(client, root).await.expect("start a master");
+async fn lead(client: &Client, root: &str, options: MasterOptions) -> Master {
+    let master = Master::start(client, root, options).await.expect("start a master");
     wait_until_elected(&master).await;
     master
 }
 
-fn keeping(age: Duration) -> MasterBuilder {
-    MasterOptions { retention: Some(age), ..MasterOptions::new("m") }.into()
+fn keeping(age: Duration) -> MasterOptions {
+    MasterOptions { retention: Some(age), ..MasterOptions::new("m") }
 }
 
 async fn submit(queue: &TaskQueue, options: TaskOptions) -> TaskId {
@@ -147,7 +145,8 @@ async fn count_limit_deletes_the_results_that_finished_first() {
     fill(&client, &root, 1_200).await;
     let older = run(&queue, TaskOptions::new()).await;
     let newer = run(&queue, TaskOptions::new()).await;
-    let _master = lead(&client, &root, MasterBuilder::default().max_results(2)).await;
+    let _master =
+        lead(&client, &root, MasterOptions { max_results: 2, ..MasterOptions::new("m") }).await;
     let number = older.as_str()[2..].parse::<u32>().expect("a task number") - 1;
     let filled = TaskId::parse(&format!("t-{number:010}")).expect("valid task ID");
     wait_until_deleted(&client, &root, &filled).await;
@@ -167,9 +166,9 @@ async fn own_retention_of_a_task_survives_a_change_of_master() {
     let queue = TaskQueue::new(client.clone(), &root);
     fill(&client, &root, 600).await;
     let kept = run(&queue, TaskOptions::new().keep_result(Duration::MAX)).await;
-    for builder in [MasterBuilder::default(), keeping(HOUR)] {
+    for options in [MasterOptions::default(), keeping(HOUR)] {
         let short = run(&queue, TaskOptions::new().key("k").keep_result(Duration::ZERO)).await;
-        let master = lead(&client, &root, builder).await;
+        let master = lead(&client, &root, options).await;
         wait_until_deleted(&client, &root, &short).await;
         master.stop().await.expect("stop the master");
     }

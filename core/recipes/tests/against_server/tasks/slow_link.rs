@@ -84,7 +84,7 @@ async fn readers_of_waiting_tasks_are_paced() {
         assert_paced(&fixture, "master", async |client| start_master(&client, root, "m").await),
         assert_paced(&fixture, "claim", async |client| open(client).claim("w").await),
         assert_paced(&fixture, "purge", async |client| open(client).purge(&purge).await),
-        assert_paced(&fixture, "report", async |client| open(client).report().await),
+        assert_paced(&fixture, "metrics", async |client| open(client).metrics().await),
     );
 }
 

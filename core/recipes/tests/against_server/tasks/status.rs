@@ -167,8 +167,8 @@ async fn report_takes_an_unreadable_result_for_a_finished_input() {
     let mut acl = Acl::open_unsafe();
     acl[0].perms = Perms::ADMIN;
     client.set_acl(&format!("{root}/results/{input}"), &acl, -1).await.unwrap();
-    let report = queue.report().await.unwrap();
-    assert_eq!((report.due, report.blocked), (1, 1));
+    let metrics = queue.metrics().await.unwrap();
+    assert_eq!((metrics.due, metrics.blocked), (1, 1));
 }
 
 #[tokio::test]

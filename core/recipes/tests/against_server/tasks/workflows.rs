@@ -12,8 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, ErrorKind};
 use pinfold_recipes::{
-    Assignment, HandlerOutcome, MAX_INPUTS, MAX_PAYLOAD, Master, MasterBuilder, MasterOptions,
-    TaskId, TaskOptions, TaskQueue, TaskState, Worker, WorkerOptions, from_json,
+    Assignment, HandlerOutcome, MAX_INPUTS, MAX_PAYLOAD, Master, MasterOptions, TaskId,
+    TaskOptions, TaskQueue, TaskState, Worker, WorkerOptions, from_json,
 };
 
 use crate::fixture::{Fixture, next_assignment, wait_until_elected};
@@ -37,7 +37,7 @@ impl Flow {
         let worker = Worker::start(&client, &root, options).await.expect("start a worker");
         let queue = TaskQueue::new(client.clone(), &root);
         let mut flow = Flow { fixture, client, root, queue, master: None, worker };
-        flow.change_master(MasterOptions::new("m").into()).await;
+        flow.change_master(MasterOptions::new("m")).await;
         flow
     }
 
@@ -47,9 +47,10 @@ impl Flow {
         }
     }
 
-    async fn change_master(&mut self, builder: MasterBuilder) {
+    async fn change_master(&mut self, options: MasterOptions) {
         self.stop_master().await;
-        let master = builder.start(&self.client, &self.root).await.expect("start a master");
+        let master =
+            Master::start(&self.client, &self.root, options).await.expect("start a master");
         wait_until_elected(&master).await;
         self.master = Some(master);
     }
@@ -136,7 +137,7 @@ async fn task_waits_for_its_inputs_across_a_change_of_master() {
     let running = flow.expect(&second).await;
     let expected = format!("the task waits for input {second}; 1 of 2 inputs are done");
     assert_eq!(flow.waits_for(&total).await, expected);
-    flow.change_master(MasterOptions::new("next").into()).await;
+    flow.change_master(MasterOptions::new("next")).await;
     flow.worker.complete(&running, r#"{"n": 2.50}"#.into()).await.unwrap();
     assert_eq!(flow.complete(&total, "3").await, r#"[{"n": 2.50},1,{"n": 2.50}]"#);
     assert_eq!(flow.complete(&last, "").await, "0");
@@ -176,7 +177,7 @@ async fn returned_output_frees_the_only_slot_and_becomes_the_result() {
     let running = flow.expect(&grandchild).await;
     flow.stop_master().await;
     flow.worker.complete(&running, "7".into()).await.unwrap();
-    flow.change_master(MasterOptions::new("next").into()).await;
+    flow.change_master(MasterOptions::new("next")).await;
     let done = flow.queue.result(&parent).await.unwrap();
     assert_eq!((done.result.unwrap(), &*done.worker, done.attempt), ("7".into(), "w", 1));
 }
@@ -200,9 +201,9 @@ async fn retention_keeps_a_result_until_its_dependent_has_finished() {
     let by_age =
         MasterOptions { retention: Some(Duration::from_millis(1)), ..MasterOptions::new("m") };
     for is_by_count in [false, true] {
-        let builder = || {
+        let options = || {
             if is_by_count {
-                MasterBuilder::from(MasterOptions::new("m")).max_results(1)
+                MasterOptions { max_results: 1, ..MasterOptions::new("m") }
             } else {
                 by_age.clone().into()
             }
@@ -213,7 +214,7 @@ async fn retention_keeps_a_result_until_its_dependent_has_finished() {
         flow.complete(&input, "1").await;
         let running = flow.expect(&dependent).await;
         // The new master only finds the dependent among the assignments.
-        flow.change_master(builder()).await;
+        flow.change_master(options()).await;
         let others = [flow.submit(plain()).await, flow.submit(plain()).await];
         for other in &others {
             flow.complete(other, "").await;

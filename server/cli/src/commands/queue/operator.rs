@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use futures::stream::{self, StreamExt};
 use pinfold_client::{ErrorCode, Outcome};
-use pinfold_recipes::{Cause, DeadLetter, Latency, QueueReport, TaskId, TaskQueue};
+use pinfold_recipes::{Cause, DeadLetter, Latency, QueueMetrics, TaskId, TaskQueue};
 
 use super::selection::{warn_of_unknown_names, with_aliases};
 use super::{QueueSession, format_counts, id_line, parse_task_id, print, with_queue};
@@ -188,15 +188,15 @@ pub(crate) async fn drain(arguments: &Drain) -> Result<u8, Failure> {
 
 pub(crate) async fn metrics(arguments: &ReportArgs) -> Result<u8, Failure> {
     let work = async |queue: TaskQueue| {
-        let report = queue.report().await?;
-        let text = if arguments.json { json(&report) } else { table(&report) };
+        let metrics = queue.metrics().await?;
+        let text = if arguments.json { json(&metrics) } else { table(&metrics) };
         print(&text)?;
         Ok(0)
     };
     arguments.queue.run(work).await
 }
 
-fn json(QueueReport { metrics, due, delayed, blocked, running, .. }: &QueueReport) -> String {
+fn json(metrics: &QueueMetrics) -> String {
     let latency = |latency: &Latency| {
         serde_json::json!({
             "count": latency.count,
@@ -208,10 +208,10 @@ fn json(QueueReport { metrics, due, delayed, blocked, running, .. }: &QueueRepor
     };
     let line = serde_json::json!({
         "waiting": metrics.counts.waiting,
-        "due": due,
-        "delayed": delayed,
-        "blocked": blocked,
-        "running": running,
+        "due": metrics.due,
+        "delayed": metrics.delayed,
+        "blocked": metrics.blocked,
+        "running": metrics.running,
         "assigned": metrics.counts.assigned,
         "done": metrics.counts.done,
         "dead": metrics.counts.dead,
@@ -226,7 +226,8 @@ fn json(QueueReport { metrics, due, delayed, blocked, running, .. }: &QueueRepor
     format!("{line}\n")
 }
 
-fn table(QueueReport { metrics, due, delayed, blocked, running, .. }: &QueueReport) -> String {
+fn table(metrics: &QueueMetrics) -> String {
+    let QueueMetrics { due, delayed, blocked, running, .. } = metrics;
     let latency = |latency: &Latency| match latency.count {
         0 => "nothing known".to_owned(),
         count => format!(

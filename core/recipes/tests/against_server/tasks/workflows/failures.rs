@@ -154,7 +154,7 @@ async fn returned_output_that_closes_a_cycle_fails_the_task() {
     // A new master reads the tasks in order, so another task than the culprit completes the cycle.
     flow.stop_master().await;
     flow.forward(running, &last).await;
-    flow.change_master(MasterOptions::new("next").into()).await;
+    flow.change_master(MasterOptions::new("next")).await;
     assert!(flow.reason(&parent).await.starts_with(&format!("the returned output of {last}")));
     assert!(flow.reason(&last).await.contains("would close a cycle"));
     // Its retry runs the handler again.

@@ -33,7 +33,7 @@ async fn task_receives_results_and_failures() {
     flow.fail(&failed, "KeyError: 'a'").await;
     assert!(flow.reason(&strict).await.ends_with("KeyError: 'a'"));
     assert!(flow.waits_for(&report).await.ends_with("2 of 3 inputs are done"));
-    flow.change_master(MasterOptions::new("next").into()).await;
+    flow.change_master(MasterOptions::new("next")).await;
     flow.queue.cancel(&cancelled, "obsolete").await.unwrap();
 
     let failure = |id: &TaskId, name, cause, reason, attempts, error_type| {
@@ -67,7 +67,7 @@ async fn task_waits_again_for_an_input_that_is_retried() {
 async fn dead_letter_is_kept_until_its_failure_has_been_received() {
     let mut flow = Flow::start(1).await;
     let dead_retention = Some(Duration::from_millis(1));
-    flow.change_master(MasterOptions { dead_retention, ..MasterOptions::new("next") }.into()).await;
+    flow.change_master(MasterOptions { dead_retention, ..MasterOptions::new("next") }).await;
     let failed = flow.submit(stuck()).await;
     let slow = flow.submit(plain()).await;
     let report = flow.collect(&[&failed, &slow], plain()).await;

@@ -66,7 +66,7 @@ async fn results_are_kept_until_the_parent_is_deleted() {
     let parts = flow.attempt(&parent, &["a"], &unkept).await.unwrap();
     flow.complete(&parts[0], "1").await;
     flow.worker.fail(&held, Failure::fatal("broken")).await.unwrap();
-    flow.change_master(MasterOptions::new("next").into()).await;
+    flow.change_master(MasterOptions::new("next")).await;
     let other = flow.submit(unkept.clone()).await;
     flow.complete(&other, "").await;
     flow.wait_until_deleted(&other).await;

@@ -109,7 +109,7 @@ async fn handler_runs_again_if_a_cause_was_deleted() {
 async fn failed_task_keeps_its_inputs_under_every_master_until_it_is_deleted() {
     let mut flow = Flow::start(1).await;
     let fan_out = flow.failed_fan_out().await;
-    flow.change_master(short_retention().into()).await;
+    flow.change_master(short_retention()).await;
     flow.await_retention().await;
     assert!(flow.queue.retry(&fan_out.total).await.unwrap());
     flow.complete(&fan_out.parts[1], "1").await;
@@ -128,7 +128,7 @@ async fn failed_task_keeps_its_inputs_under_every_master_until_it_is_deleted() {
 #[tokio::test]
 async fn after_accepts_a_deleted_input_only_if_it_had_succeeded() {
     let mut flow = Flow::start(1).await;
-    flow.change_master(short_retention().into()).await;
+    flow.change_master(short_retention()).await;
     let done = flow.submit(plain()).await;
     flow.complete(&done, "0").await;
     flow.wait_until_deleted(&done).await;
@@ -147,7 +147,7 @@ async fn after_accepts_a_deleted_input_only_if_it_had_succeeded() {
         let refused = flow.queue.submit_with("0".into(), plain().after([input])).await;
         assert_eq!(refused.expect_err(input).kind(), ErrorKind::InvalidArgument);
     }
-    flow.change_master(short_retention().into()).await;
+    flow.change_master(short_retention()).await;
     assert!(flow.reason(&dependent).await.contains("does not exist"));
 }
 
@@ -175,7 +175,7 @@ async fn many_deletions_neither_fail_a_dependent_nor_repeat_a_handler() {
     let batch = (0..140).flat_map(|_| pair()).collect();
     flow.queue.submit_batch_with(batch).await.unwrap();
     assert_eq!(flow.queue.purge(&PurgeOptions::new().names(["unwanted"])).await.unwrap(), 141);
-    flow.change_master(MasterOptions::new("next").into()).await;
+    flow.change_master(MasterOptions::new("next")).await;
 
     assert!(flow.queue.retry(&parent).await.unwrap());
     // Had the parent been revived without its output, it would be assigned first.
