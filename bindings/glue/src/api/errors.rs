@@ -22,7 +22,7 @@ impl ErrorCode {
             ErrorKind::ClaimLost,
             ErrorKind::NotConnected,
             ErrorKind::TaskFailed,
-            ErrorKind::QUEUE_FULL,
+            ErrorKind::QueueFull,
         ];
         let protocol_kinds = client::ErrorCode::ALL.iter().map(|code| ErrorKind::from(*code));
         protocol_kinds

@@ -5,7 +5,7 @@ use std::error::Error as StdError;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use super::{APPLICATION_ERROR, Error, Outcome};
+use super::{Error, ErrorKind, Outcome};
 
 thread_local! {
     /// Whether [`find_own`] is running on this thread.
@@ -60,7 +60,9 @@ impl Error {
             // A transparent wrapper would repeat the name and the path.
             Some(own) if own.to_string() == message => own,
             Some(own) => Error { message, ..own },
-            None => Error::new(APPLICATION_ERROR, message).with_outcome(Outcome::MaybeApplied),
+            None => {
+                Error::new(ErrorKind::ApplicationError, message).with_outcome(Outcome::MaybeApplied)
+            }
         };
         Error { source: Some(Source(Arc::new(AssertUnwindSafe(error)))), ..wrapped }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use pinfold_client::ErrorCode::{
     ConnectionLoss, NotReadOnly, OperationTimeout, RequestTimeout, SessionExpired, SessionMoved,
 };
-use pinfold_client::internal::{APPLICATION_ERROR, is_stalled};
+use pinfold_client::internal::is_stalled;
 use pinfold_client::{Client, Error, ErrorCode, ErrorKind, SessionState};
 use tokio::time::Instant;
 
@@ -105,7 +105,7 @@ fn is_caused_by_outage_or_stop(term: &Hold, error: &WorkError<'_>) -> bool {
         }
         // The error can arrive before the session's state has been updated.
         Some(SessionExpired) => client.living() != *client,
-        _ if code == APPLICATION_ERROR.code() => false,
+        _ if code == ErrorKind::ApplicationError.code() => false,
         // A stop can cancel the work's calls, but cannot make a server reject one.
         None if !term.is_held() => true,
         _ if code == ErrorKind::Timeout.code() => has_request_timed_out || is_stalled(client),

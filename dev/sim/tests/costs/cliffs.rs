@@ -70,7 +70,7 @@ fn one_count_of_the_backlog_refuses_only_the_submits_that_were_waiting() {
         let scene = Scene::start(Extensions::With, Situation::Busy).await;
         let job = scene.submit(unserved()).await.unwrap();
         scene.submit(unserved()).await.unwrap();
-        assert_refused_together(&scene, unserved().max_waiting(2), ErrorKind::QUEUE_FULL).await;
+        assert_refused_together(&scene, unserved().max_waiting(2), ErrorKind::QueueFull).await;
 
         scene.submit(unserved().max_waiting(3)).await.unwrap_err();
         scene.queue.cancel(&job, "").await.unwrap();

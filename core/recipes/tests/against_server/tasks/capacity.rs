@@ -340,7 +340,7 @@ async fn max_waiting_refuses_whole_batches_until_the_backlog_shrinks() {
     let submit = |count| team.queue.submit_batch_with(vec![(Bytes::new(), options.clone()); count]);
     let keyed = team.submit(options.clone().key("k")).await;
     let error = submit(100).await.unwrap_err();
-    assert_eq!((error.kind(), error.name()), (ErrorKind::QUEUE_FULL, "QUEUE_FULL"));
+    assert_eq!((error.kind(), error.name()), (ErrorKind::QueueFull, "QUEUE_FULL"));
     assert_eq!((error.outcome(), team.count("tasks").await), (Outcome::NotApplied, 1));
 
     let outcomes = join_all((0..120).map(|_| submit(1))).await;

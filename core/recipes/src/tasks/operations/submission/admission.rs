@@ -56,7 +56,7 @@ impl BacklogReading {
             "cannot add {count} to the {waiting} waiting jobs, because max_waiting is \
              {max_waiting}"
         );
-        Err(Error::new(ErrorKind::QUEUE_FULL, message).with_path(layout.root()))
+        Err(Error::new(ErrorKind::QueueFull, message).with_path(layout.root()))
     }
 }
 
