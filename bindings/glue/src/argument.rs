@@ -340,7 +340,6 @@ impl RecipeCall {
 
     /// Binds a partition's write or release to one ownership, and leaves any other call unchanged.
     /// `token_of` receives the partitioner's handle and the item, and returns the claim's token.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_partition_token(mut self, token_of: impl FnOnce(u64, &str) -> Option<i64>) -> Self {
         let name = match self.operation.name {

@@ -24,10 +24,12 @@ mod liveness;
 mod log;
 mod op;
 mod options;
+pub mod outbox;
 mod recipe;
 pub mod runtime;
 mod server;
 mod slot;
+pub mod template;
 mod value;
 mod waker;
 
@@ -44,7 +46,9 @@ pub use pinfold_client::{
     ReadResult, Request, SessionState, Stat, WatchEvent, WatcherType,
 };
 pub use pinfold_recipes::AttemptDetails;
+pub use pinfold_recipes::internal::{default_id, error_type_of};
 pub use pinfold_system::{StopSignals, monotonic_time};
+pub use recipe::memory_queue::MemoryQueue;
 pub use server::{Server, ServerOptions};
 pub use value::{Field, Item, RecipeEvent, RecipeEventKind, Record, Value};
 pub use waker::Waker;
@@ -57,15 +61,3 @@ pub use waker::Waker;
 pub fn check_metadata(entries: Vec<(String, String)>) -> Result<(), Error> {
     Ok(pinfold_recipes::TaskOptions::new().metadata(entries).validate()?)
 }
-
-// The remaining exports serve Pinfold's own crates, or programs written for an earlier release.
-
-#[doc(hidden)]
-pub mod outbox;
-#[doc(hidden)]
-pub mod template;
-
-#[doc(hidden)]
-pub use pinfold_recipes::{default_id, error_type_of};
-#[doc(hidden)]
-pub use recipe::memory_queue::MemoryQueue;

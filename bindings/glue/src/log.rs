@@ -15,8 +15,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use pinfold_client::internal::MISPLACED_CHROOT;
-use pinfold_recipes::FAILED_ATTEMPT;
-use pinfold_recipes::internal::JOB_LOG;
+use pinfold_recipes::internal::{FAILED_ATTEMPT, JOB_LOG};
 use pinfold_system::internal::{ignore_poison, lock};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};

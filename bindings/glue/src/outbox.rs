@@ -1,8 +1,8 @@
 //! The statements of an outbox, for a binding that runs them on the application's connection.
 
 use pinfold_recipes::MAX_PAYLOAD;
-use pinfold_recipes::outbox::max_payload_for;
-pub use pinfold_recipes::outbox::{OutboxStats, OutboxTable, Query, RowId, Statement};
+use pinfold_recipes::internal::outbox::max_payload_for;
+pub use pinfold_recipes::internal::outbox::{OutboxStats, OutboxTable, Query, RowId, Statement};
 
 use crate::{Error, Op, template};
 

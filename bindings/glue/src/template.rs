@@ -1,9 +1,9 @@
 //! The templates of an App's tasks, and the operation that submits their calls.
 
 use bytes::Bytes;
-use pinfold_recipes::internal::{Calls, Retention};
+use pinfold_recipes::TaskOptions;
+use pinfold_recipes::internal::{Calls, JobBatch, Retention};
 pub use pinfold_recipes::internal::{Dialect, SubmitOnce, Template, Templates};
-use pinfold_recipes::{JobBatch, TaskOptions};
 
 use crate::argument::task_id;
 use crate::{Error, Op, RecipeCall};

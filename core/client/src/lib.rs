@@ -97,7 +97,7 @@ pub use sink::Sink;
 pub use stream::four_letter::four_letter_word;
 pub use tls::{Tls, Verify};
 
-// The remaining exports serve Pinfold's own crates, or programs written for an earlier release.
+// The remaining exports serve Pinfold's own crates.
 
 #[doc(hidden)]
 pub mod internal;

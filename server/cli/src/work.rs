@@ -34,8 +34,8 @@ mod supervisor;
 use std::process::ExitCode;
 
 use futures::stream::{StreamExt, pending, unfold};
-use pinfold_recipes::FAILED_ATTEMPT;
 use pinfold_recipes::app::protocol;
+use pinfold_recipes::internal::FAILED_ATTEMPT;
 use rustix::process::Signal;
 
 pub(crate) use self::arguments::{WORK_HELP, WorkArgs};

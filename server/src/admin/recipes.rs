@@ -10,8 +10,8 @@ use futures::FutureExt;
 use pinfold_client::Error;
 use pinfold_proto::ErrorCode;
 use pinfold_proto::path::join;
-use pinfold_recipes::inspect::TreeReader;
 use pinfold_recipes::internal::holders::{self, Kind, Lookup, Recipe, ZnodeSource};
+use pinfold_recipes::internal::inspect::TreeReader;
 use tokio::task::coop::unconstrained;
 
 use super::console::CallerTree;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use pinfold_client as core;
-use pinfold_recipes::internal::drop_undelivered;
-use pinfold_recipes::{Cause, Claim, Failure, OFFER_TIMEOUT, TaskQueue};
+use pinfold_recipes::internal::{OFFER_TIMEOUT, drop_undelivered};
+use pinfold_recipes::{Cause, Claim, Failure, TaskQueue};
 use tokio::time::{sleep, timeout};
 
 use super::running::Recipe;

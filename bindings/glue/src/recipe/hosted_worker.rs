@@ -9,9 +9,8 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::OptionFuture;
 use pinfold_client as core;
-use pinfold_recipes::{
-    AppWorker, Assignment, FailedAttempt, Handover, HostHandle, Worker, WorkerEvent,
-};
+use pinfold_recipes::internal::{AppWorker, FailedAttempt, Handover, HostHandle};
+use pinfold_recipes::{Assignment, Worker, WorkerEvent};
 
 use super::claim::revocation_reason;
 use super::running::Recipe;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
-use pinfold_recipes::testing::{self, Agenda};
+use pinfold_recipes::internal::testing::{self, Agenda};
 use pinfold_recipes::{TaskId, TaskState};
 use pinfold_system::internal::lock;
 use serde::Serialize;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use pinfold_client as core;
-use pinfold_recipes::wait_for_safety_margin;
+use pinfold_recipes::internal::wait_for_safety_margin;
 use pinfold_system::internal::lock;
 
 use super::Recipes;

@@ -1,8 +1,8 @@
 //! Operations on the schedules of a task queue.
 
+use pinfold_recipes::internal::ScheduleInfo;
 use pinfold_recipes::{
-    MissedTimes, Overlap, ScheduleDefinition, ScheduleInfo, ScheduleStatus, Schedules, Timing,
-    from_json,
+    MissedTimes, Overlap, ScheduleDefinition, ScheduleStatus, Schedules, Timing, from_json,
 };
 use serde_json::json;
 

@@ -8,7 +8,7 @@ pub(super) mod subscription;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use pinfold_recipes::inspect::KeyedTask;
+use pinfold_recipes::internal::inspect::KeyedTask;
 use pinfold_recipes::{
     Cause, Latency, QueueCounts, QueueMetrics, SubmittedTask, TaskId, TaskOptions, TaskQueue,
     TaskResult, TaskStatus,

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::internal::wait_for_return;
+use pinfold_recipes::internal::{AppHost, HandlerOutcome, wait_for_return};
 use pinfold_recipes::{
-    AppHost, AttemptDetails, HandlerOutcome, ScheduleDefinition, TaskId, Worker, WorkerOptions,
-    from_json,
+    AttemptDetails, ScheduleDefinition, TaskId, Worker, WorkerOptions, from_json,
 };
 use tokio::time::timeout;
 

@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{InvalidAcl, NoAuth};
 use pinfold_client::{Acl, AddWatchMode, Client, CreateMode, EventKind, MultiOp, Options, Perms};
+use pinfold_recipes::internal::AppHost;
 use pinfold_recipes::{
-    AppHost, Barrier, Counter, DoubleBarrier, Failure, Group, KeyLimit, LeaderElection, Lock,
-    LockingQueue, NodeMode, Partitioner, PersistentNode, PriorityQueue, Queue, ReadWriteLock,
-    ScheduleDefinition, Schedules, Semaphore, TaskOptions, TaskQueue, advance_sequences, copy_tree,
-    ensure_path,
+    Barrier, Counter, DoubleBarrier, Failure, Group, KeyLimit, LeaderElection, Lock, LockingQueue,
+    NodeMode, Partitioner, PersistentNode, PriorityQueue, Queue, ReadWriteLock, ScheduleDefinition,
+    Schedules, Semaphore, TaskOptions, TaskQueue, advance_sequences, copy_tree, ensure_path,
 };
 use pinfold_server::embedded::Server;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, Options, Perms};
-use pinfold_recipes::inspect::JobReader;
+use pinfold_recipes::internal::inspect::JobReader;
 use pinfold_recipes::{
     Group, Lock, Queue, TaskId, TaskOptions, TaskQueue, TaskState, TreeCache, copy_tree,
     delete_tree, ensure_path, max_payload,

@@ -11,11 +11,11 @@ use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
 use pinfold_client::{Client, Error};
 use pinfold_recipes::app::{App, Task};
-use pinfold_recipes::outbox::{Row, RowId};
+use pinfold_recipes::internal::outbox::{Row, RowId};
+use pinfold_recipes::internal::{CallReceipts, JobBatch};
 use pinfold_recipes::{
-    Barrier, Counter, FunctionLimit, Group, JobBatch, LockingQueue, MAX_PAYLOAD, PriorityQueue,
-    PurgeOptions, Queue, Receipts, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue,
-    Timing, delete_tree,
+    Barrier, Counter, FunctionLimit, Group, LockingQueue, MAX_PAYLOAD, PriorityQueue, PurgeOptions,
+    Queue, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue, Timing, delete_tree,
 };
 use tokio::time::timeout;
 
@@ -98,7 +98,7 @@ async fn submit(queue: &TaskQueue) -> Result<TaskId, Error> {
 
 /// Submits a task with a key on behalf of the running task `parent`.
 async fn submit_once(queue: &TaskQueue, parent: &TaskId) -> Result<Vec<TaskId>, Error> {
-    let name = Receipts::new(parent.clone()).take("", "", b"", "", &[]);
+    let name = CallReceipts::new(parent.clone()).take("", "", b"", "", &[]);
     JobBatch::new(vec![(Bytes::new(), keyed())], true)?.with_receipts(&[name])?.submit(queue).await
 }
 

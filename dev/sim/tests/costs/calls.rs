@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::Error;
-use pinfold_recipes::inspect::{JobFilter, JobReader, JobState};
+use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobState};
 use pinfold_recipes::{
     KeyLimit, LeaderElection, Lock, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue,
 };

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use pinfold_client::{Acl, CreateMode, ErrorCode, ErrorKind};
-use pinfold_recipes::inspect::JobReader;
+use pinfold_recipes::internal::AppHost;
+use pinfold_recipes::internal::inspect::JobReader;
 use pinfold_recipes::{
-    AppHost, Assignment, Overlap, RetryOutcome, ScheduleDefinition, Schedules, TaskId, TaskOptions,
+    Assignment, Overlap, RetryOutcome, ScheduleDefinition, Schedules, TaskId, TaskOptions,
 };
 use tokio::time::{Instant, sleep};
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error, Options};
-use pinfold_recipes::{AppHost, Assignment, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::internal::AppHost;
+use pinfold_recipes::{Assignment, TaskId, TaskOptions, TaskQueue};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};

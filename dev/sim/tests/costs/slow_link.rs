@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use pinfold_client::Client;
-use pinfold_recipes::{AppHost, Assignment, Lock, Master, MasterOptions};
+use pinfold_recipes::internal::AppHost;
+use pinfold_recipes::{Assignment, Lock, Master, MasterOptions};
 use tokio::time::{Instant, sleep};
 
 use crate::link::Extensions;

@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use pinfold_recipes::inspect::JobReader;
-use pinfold_recipes::{AppHost, Assignment, TaskId, TaskOptions};
+use pinfold_recipes::internal::AppHost;
+use pinfold_recipes::internal::inspect::JobReader;
+use pinfold_recipes::{Assignment, TaskId, TaskOptions};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 

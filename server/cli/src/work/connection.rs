@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use pinfold_client::settings::text;
 use pinfold_client::{Client, ClientBuilder, Error, ErrorKind};
-use pinfold_recipes::{AppWorker, HostHandle, TaskQueue};
+use pinfold_recipes::TaskQueue;
+use pinfold_recipes::internal::{AppWorker, HostHandle};
 use tokio::time::{sleep, timeout};
 
 use super::arguments::WorkArgs;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use pinfold_recipes::outbox::OutboxStats;
+use pinfold_recipes::internal::outbox::OutboxStats;
 use pinfold_server::exposition::{Exposition, Family};
 use pinfold_system::internal::lock;
 use pinfold_system::private_memory;

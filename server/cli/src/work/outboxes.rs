@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::FutureExt;
 use pinfold_recipes::TaskQueue;
 use pinfold_recipes::internal::RelayedQueue;
-use pinfold_recipes::outbox::{Database, Relay};
+use pinfold_recipes::internal::outbox::{Database, Relay};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};

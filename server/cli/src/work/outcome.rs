@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
-use pinfold_recipes::internal::{ReturnReason, set_return_reason};
-use pinfold_recipes::{Assignment, Cause, HandlerOutcome, HostHandle};
+use pinfold_recipes::internal::{HandlerOutcome, HostHandle, ReturnReason, set_return_reason};
+use pinfold_recipes::{Assignment, Cause};
 
 use super::attempt_log::AttemptLog;
 use super::pool::Ending;

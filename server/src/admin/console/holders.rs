@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use pinfold_client::Error;
 use pinfold_proto::path;
-use pinfold_recipes::inspect::TreeReader;
 use pinfold_recipes::internal::holders::{Entry, Item, Kind, Partition, Recipe, Role};
+use pinfold_recipes::internal::inspect::TreeReader;
 use serde_json::{Value, json};
 
 use super::permissions::ConsoleUser;

@@ -2,7 +2,7 @@
 
 use pinfold_proto::Id;
 use pinfold_recipes::TaskState;
-use pinfold_recipes::inspect::Inspector;
+use pinfold_recipes::internal::inspect::Inspector;
 use pinfold_state::acl;
 use serde_json::{Value, json};
 

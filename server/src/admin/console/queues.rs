@@ -15,7 +15,7 @@ pub(in crate::admin) use local_client::ServeLocal;
 use pinfold_client::{Error, ErrorKind, Outcome};
 use pinfold_proto::{ErrorCode, Id};
 use pinfold_recipes::TaskId;
-use pinfold_recipes::inspect::{Inspector, TreeReader};
+use pinfold_recipes::internal::inspect::{Inspector, TreeReader};
 pub(in crate::admin) use reader::CallerTree;
 use serde_json::{Value, json};
 use throughput::{Chart, ChartRange};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use pinfold_client::Error;
 use pinfold_proto::Id;
-use pinfold_recipes::inspect::{BacklogCount, Inspector, QueueSurvey, QueueTotals};
+use pinfold_recipes::internal::inspect::{BacklogCount, Inspector, QueueSurvey, QueueTotals};
 use pinfold_state::acl::SUPER_SCHEME;
 use pinfold_system::internal::lock;
 use tokio::time::{Instant, sleep};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use pinfold_recipes::inspect::{JobReader, JobSelection, JobState};
-use pinfold_recipes::testing::{Agenda, MemoryQueue};
+use pinfold_recipes::internal::inspect::{JobReader, JobSelection, JobState};
+use pinfold_recipes::internal::testing::{Agenda, MemoryQueue};
 use pinfold_recipes::{FunctionLimit, TaskId, TaskQueue};
 
 use super::jobs::counts;

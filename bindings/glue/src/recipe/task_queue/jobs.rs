@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use pinfold_recipes::inspect::{JobFilter, JobReader, JobView};
+use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobView};
 use pinfold_recipes::{TaskProgress, TaskQueue};
 use serde::Serialize;
 use serde_json::json;

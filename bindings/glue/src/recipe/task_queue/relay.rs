@@ -2,7 +2,7 @@
 
 use futures::FutureExt;
 use pinfold_client as core;
-use pinfold_recipes::outbox::{Database, MAX_RELAYED_ROWS, Relay};
+use pinfold_recipes::internal::outbox::{Database, MAX_RELAYED_ROWS, Relay};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 

@@ -60,8 +60,9 @@ impl JobBatch {
         Ok(JobBatch { tasks, order, foreign_receipts: Vec::new() })
     }
 
-    /// Gives each call a name from [`crate::Receipts`]. A call that an earlier attempt has made
-    /// under that name then returns its task, even if the task has been deleted since.
+    /// Gives each call a name from [`crate::internal::CallReceipts`]. A call that an earlier
+    /// attempt has made under that name then returns its task, even if the task has been deleted
+    /// since.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` unless there is one name for each call, all from one attempt.

@@ -7,12 +7,13 @@ use serde::Serialize;
 
 use super::{Agenda, MemoryQueue};
 use crate::base::payload::{MAX_PAYLOAD, check_size_limit, decode};
+use crate::internal::HandlerOutcome;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::Location;
 use crate::tasks::operations::settlement::{AttemptFailure, HeldTask, Misfit, Settlement};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{TaskHead, TaskId, assigned_head};
-use crate::{AttemptDetails, Failure, HandlerOutcome, TaskProgress};
+use crate::{AttemptDetails, Failure, TaskProgress};
 
 /// The ID of the worker that stands for all callers.
 const WORKER: &str = "eager";

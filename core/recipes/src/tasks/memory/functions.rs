@@ -4,12 +4,13 @@ use pinfold_client::{Error, EventKind, MultiOp};
 
 use super::{Agenda, MemoryQueue, Step};
 use crate::base::payload::encode;
+use crate::internal::job_key;
 use crate::tasks::inspect::{JobCounts, JobSelection};
 use crate::tasks::layout::QueueNode;
 use crate::tasks::model::delays::end_delay;
 use crate::tasks::model::state::Standing;
 use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::{Cause, FunctionLimit, TaskId, job_key};
+use crate::{Cause, FunctionLimit, TaskId};
 
 impl MemoryQueue {
     /// Keeps further attempts of the functions with these names from starting.

@@ -3,9 +3,10 @@
 use pinfold_client::Error;
 
 use super::MemoryQueue;
+use crate::ScheduleDefinition;
+use crate::internal::ScheduleInfo;
 use crate::tasks::handles::schedules::checked_path;
 use crate::tasks::model::schedule::record::ScheduleRecord;
-use crate::{ScheduleDefinition, ScheduleInfo};
 
 impl MemoryQueue {
     /// Adds or replaces a schedule like [`crate::Schedules::add`].

@@ -1,9 +1,10 @@
 //! Counts and cancels the workflows of a queue in memory.
 
 use super::{Agenda, MemoryQueue};
+use crate::TaskId;
+use crate::internal::WorkflowCounts;
 use crate::tasks::model::workflow::{Demand, Workflow};
 use crate::tasks::record::compact::CompactId;
-use crate::{TaskId, WorkflowCounts};
 
 impl MemoryQueue {
     /// Counts a workflow like [`crate::TaskQueue::workflow`].

@@ -360,7 +360,7 @@ impl TaskOptions {
         TaskOptions { on_failure_options: Some(Box::new(options)), ..self }
     }
 
-    /// Marks a task whose handler submits other tasks with [`crate::Receipts`].
+    /// Marks a task whose handler submits other tasks with [`crate::internal::CallReceipts`].
     #[doc(hidden)]
     pub fn submit_once(self, submit_once: bool) -> TaskOptions {
         TaskOptions { submit_once, ..self }

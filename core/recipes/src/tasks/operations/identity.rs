@@ -24,7 +24,6 @@ pub(crate) fn generate_id(client: &Client) -> String {
 }
 
 /// Generates an ID for an SDK, whose workers and masters expose their IDs before they start.
-#[doc(hidden)]
 #[must_use]
 pub fn default_id() -> String {
     // Every `RandomState` has different keys, which are seeded by the operating system.

@@ -60,7 +60,6 @@ pub(crate) fn truncate_error_type(name: &str) -> &str {
 
 /// Returns the name of the exception's class, or an empty string if a failure had no exception.
 /// `stored` is the type in the failure's record, if it has one.
-#[doc(hidden)]
 pub fn error_type_of<'a>(cause: Cause, reason: &'a str, stored: Option<&'a str>) -> &'a str {
     match cause {
         Cause::Failed => stored.or_else(|| parse(reason)).unwrap_or_default(),

@@ -114,9 +114,8 @@ impl TaskRef for (TaskId, i64) {
     }
 }
 
-/// A failed attempt, returned by [`crate::HostHandle::next_failure`].
+/// A failed attempt, returned by [`crate::internal::HostHandle::next_failure`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct FailedAttempt {
     /// The ID of the task.
     pub task: TaskId,

@@ -34,7 +34,6 @@ const RETURN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A host's handle to the tasks of a worker. It does not keep the worker running.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct HostHandle {
     pub(super) layout: Layout,
     pub(super) id: String,

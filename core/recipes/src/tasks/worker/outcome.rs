@@ -12,7 +12,6 @@ use crate::tasks::worker::assignment::TaskRef;
 use crate::tasks::worker::host::HostHandle;
 
 /// The way in which a handler ended.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HandlerOutcome {
     /// The handler returned this result.

@@ -6,9 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use pinfold_client::{Acl, Client, CreateMode};
+use pinfold_recipes::internal::FailedAttempt;
 use pinfold_recipes::{
-    Assignment, Cause, FailedAttempt, Failure, Functions, MAX_PAYLOAD, MasterEvent, TaskId,
-    TaskOptions, TaskQueue, TaskState, Worker, WorkerOptions,
+    Assignment, Cause, Failure, Functions, MAX_PAYLOAD, MasterEvent, TaskId, TaskOptions,
+    TaskQueue, TaskState, Worker, WorkerOptions,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::unconstrained;

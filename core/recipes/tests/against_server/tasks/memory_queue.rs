@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
-use pinfold_recipes::inspect::{JobFilter, JobReader, JobSelection, JobView};
-use pinfold_recipes::testing::{Agenda, MemoryQueue, Step};
+use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobSelection, JobView};
+use pinfold_recipes::internal::testing::{Agenda, MemoryQueue, Step};
+use pinfold_recipes::internal::{HandlerOutcome, JobBatch};
 use pinfold_recipes::{
-    Assignment, Failure, HandlerOutcome, JobBatch, KeyUntil, MAX_PAYLOAD, Master, TaskId,
-    TaskOptions, TaskQueue, Worker, WorkerOptions,
+    Assignment, Failure, KeyUntil, MAX_PAYLOAD, Master, TaskId, TaskOptions, TaskQueue, Worker,
+    WorkerOptions,
 };
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};

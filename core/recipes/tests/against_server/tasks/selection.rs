@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, ErrorCode, Outcome, Perms};
-use pinfold_recipes::inspect::{JobReader, JobSelection, JobState};
+use pinfold_recipes::internal::inspect::{JobReader, JobSelection, JobState};
 use pinfold_recipes::{PurgeOptions, TaskId, TaskOptions, TaskQueue};
 
 use crate::fixture::{Fixture, MULTI, connect};

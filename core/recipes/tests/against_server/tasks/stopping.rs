@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, ErrorCode, ErrorKind};
-use pinfold_recipes::inspect::{JobSelection, JobState};
+use pinfold_recipes::internal::inspect::{JobSelection, JobState};
+use pinfold_recipes::internal::{AppHost, AppWorker, HostHandle};
 use pinfold_recipes::{
-    AppHost, AppWorker, Assignment, Cause, FunctionLimit, HostHandle, KeyLimit, KeyUntil, Master,
-    Overlap, PurgeOptions, ScheduleDefinition, TaskId, TaskOptions, TaskQueue, TaskState,
-    WorkerEvent,
+    Assignment, Cause, FunctionLimit, KeyLimit, KeyUntil, Master, Overlap, PurgeOptions,
+    ScheduleDefinition, TaskId, TaskOptions, TaskQueue, TaskState, WorkerEvent,
 };
 
 use crate::fixture::{

@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, ErrorKind};
+use pinfold_recipes::internal::HandlerOutcome;
 use pinfold_recipes::{
-    Assignment, HandlerOutcome, MAX_INPUTS, MAX_PAYLOAD, Master, MasterOptions, TaskId,
-    TaskOptions, TaskQueue, TaskState, Worker, WorkerOptions, from_json,
+    Assignment, MAX_INPUTS, MAX_PAYLOAD, Master, MasterOptions, TaskId, TaskOptions, TaskQueue,
+    TaskState, Worker, WorkerOptions, from_json,
 };
 
 use crate::fixture::{Fixture, next_assignment, wait_until_elected};

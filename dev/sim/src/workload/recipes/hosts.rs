@@ -8,10 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::{Client, Error, Options};
-use pinfold_recipes::{
-    AppHost, Assignment, Failure, HandlerOutcome, Handover, HostHandle, Worker, WorkerEvent,
-    WorkerOptions,
-};
+use pinfold_recipes::internal::{AppHost, HandlerOutcome, Handover, HostHandle};
+use pinfold_recipes::{Assignment, Failure, Worker, WorkerEvent, WorkerOptions};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 

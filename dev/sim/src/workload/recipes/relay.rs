@@ -3,8 +3,8 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use pinfold_recipes::internal::outbox::{Row, RowFate, RowId};
 use pinfold_recipes::internal::{RelayedQueue, Trimmer};
-use pinfold_recipes::outbox::{Row, RowFate, RowId};
 use pinfold_recipes::{MAX_PAYLOAD, TaskQueue};
 use tokio::time::sleep;
 

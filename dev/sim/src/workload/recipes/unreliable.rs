@@ -9,10 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::Error;
-use pinfold_recipes::{
-    Assignment, Claim, Failure, HandlerOutcome, MasterOptions, OFFER_TIMEOUT, TaskId, TaskOptions,
-    TaskQueue,
-};
+use pinfold_recipes::internal::{HandlerOutcome, OFFER_TIMEOUT};
+use pinfold_recipes::{Assignment, Claim, Failure, MasterOptions, TaskId, TaskOptions, TaskQueue};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use pinfold_recipes::FunctionControl;
-use pinfold_recipes::inspect::{JobReader, JobSelection, JobState};
+use pinfold_recipes::internal::inspect::{JobReader, JobSelection, JobState};
 use serde_json::json;
 
 use super::{QueueSession, print, with_queue};

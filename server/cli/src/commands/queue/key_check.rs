@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use futures::future::{join, join_all, maybe_done};
 use pinfold_client::Error;
-use pinfold_recipes::{SubmittedTask, TaskId, TaskQueue, job_key};
+use pinfold_recipes::internal::job_key;
+use pinfold_recipes::{SubmittedTask, TaskId, TaskQueue};
 use tokio::time::timeout;
 
 use super::selection::with_aliases;

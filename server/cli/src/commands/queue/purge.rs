@@ -1,7 +1,7 @@
 //! `pinfold queue purge`, which deletes jobs in bulk.
 
 use clap::Args;
-use pinfold_recipes::inspect::{JobReader, JobState};
+use pinfold_recipes::internal::inspect::{JobReader, JobState};
 use pinfold_recipes::{PurgeOptions, TaskQueue, TaskState};
 
 use super::selection::Filters;

@@ -1,7 +1,7 @@
 //! The `queue retry` subcommand.
 
 use clap::Args;
-use pinfold_recipes::inspect::JobState;
+use pinfold_recipes::internal::inspect::JobState;
 use pinfold_recipes::{Cause, RetryOutcome};
 
 use super::operator::{parse_cause, parse_task_ids};

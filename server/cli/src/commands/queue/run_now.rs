@@ -1,7 +1,7 @@
 //! `pinfold queue run-now`, which ends the delays of jobs.
 
 use clap::Args;
-use pinfold_recipes::inspect::JobState;
+use pinfold_recipes::internal::inspect::JobState;
 
 use super::operator::parse_task_ids;
 use super::selection::Filters;

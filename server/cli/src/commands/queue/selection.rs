@@ -3,8 +3,8 @@
 use clap::Args;
 use pinfold_client::Error;
 use pinfold_recipes::TaskQueue;
-use pinfold_recipes::inspect::{JobReader, JobSelection, JobState};
 use pinfold_recipes::internal::Aliases;
+use pinfold_recipes::internal::inspect::{JobReader, JobSelection, JobState};
 
 /// The filters of `queue purge`, `queue retry` and `queue run-now`.
 #[derive(Debug, Args)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pinfold_recipes::outbox::OutboxStats;
+use pinfold_recipes::internal::outbox::OutboxStats;
 use pinfold_server::exposition::{Exposition, Family};
 
 const UP: Family = Family("pinfold_outbox_up", "Whether the latest count of the rows succeeded.");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::{Acl, ErrorCode, Id};
-use pinfold_recipes::inspect::Inspector;
+use pinfold_recipes::internal::inspect::Inspector;
 use pinfold_recipes::{FunctionLimit, Schedules, TaskId, TaskQueue, TaskState};
 use pinfold_state::acl::SUPER_SCHEME;
 use serde::Deserialize;

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use pinfold_client::Error;
-use pinfold_recipes::inspect::{BacklogCount, Inspector, QueueTotals, TreeReader};
+use pinfold_recipes::internal::inspect::{BacklogCount, Inspector, QueueTotals, TreeReader};
 
 /// The number of znodes that one round reads in all queues together.
 const READS_PER_ROUND: usize = 20_000;

@@ -4,7 +4,7 @@
 //! server keeps nothing in between, so every result follows the caller's current permissions.
 
 use pinfold_proto::Id;
-use pinfold_recipes::inspect::{JobQuery, SearchScope, TextSearch};
+use pinfold_recipes::internal::inspect::{JobQuery, SearchScope, TextSearch};
 use serde_json::{Value, json};
 
 use super::{

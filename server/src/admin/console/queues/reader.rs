@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_proto::{ErrorCode, Id, Perms, Stat};
-use pinfold_recipes::inspect::{Inspector, ListedChild, StoredZnode, TreeReader};
+use pinfold_recipes::internal::inspect::{Inspector, ListedChild, StoredZnode, TreeReader};
 use pinfold_state::{Node, StateMachine, acl};
 
 use crate::shared::Shared;

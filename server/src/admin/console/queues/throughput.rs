@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use pinfold_proto::Id;
-use pinfold_recipes::inspect::QueueTotals;
+use pinfold_recipes::internal::inspect::QueueTotals;
 use pinfold_state::acl::SUPER_SCHEME;
 use pinfold_system::internal::lock;
 use serde::Serialize;

@@ -10,7 +10,7 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
 use crate::tasks::model::placement::RECONSIDER_INTERVAL;
-use crate::tasks::record::{TaskId, WorkerHead};
+use crate::tasks::record::TaskId;
 
 /// The longest time for which the scheduler assigns nothing because it is still reading the
 /// priorities of the waiting tasks, or the payloads of the first ones.

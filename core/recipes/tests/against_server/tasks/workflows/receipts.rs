@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
-use pinfold_recipes::{
-    Failure, JobBatch, MasterOptions, PurgeOptions, Receipts, TaskId, TaskOptions,
-};
+use pinfold_recipes::internal::{CallReceipts, JobBatch};
+use pinfold_recipes::{Failure, MasterOptions, PurgeOptions, TaskId, TaskOptions};
 
 use super::{Flow, plain, stuck};
 use crate::fixture::children;
@@ -18,7 +17,7 @@ impl Flow {
         payloads: &[&'static str],
         options: &TaskOptions,
     ) -> Result<Vec<TaskId>, Error> {
-        let mut receipts = Receipts::new(parent.clone());
+        let mut receipts = CallReceipts::new(parent.clone());
         let names: Vec<_> = payloads
             .iter()
             .map(|payload| receipts.take("", "", payload.as_bytes(), "", &[]))

@@ -8,7 +8,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use pinfold_recipes::{Assignment, AttemptTerms, Cause, HandlerOutcome, HostHandle, TaskId};
+use pinfold_recipes::internal::{AttemptTerms, HandlerOutcome, HostHandle};
+use pinfold_recipes::{Assignment, Cause, TaskId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 

@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorKind};
-use pinfold_recipes::{
-    Assignment, Failure, HandlerOutcome, JobBatch, Receipts, TaskId, TaskOptions, WorkerOptions,
-    to_json,
-};
+use pinfold_recipes::internal::{CallReceipts, HandlerOutcome, JobBatch};
+use pinfold_recipes::{Assignment, Failure, TaskId, TaskOptions, WorkerOptions, to_json};
 use tokio::time::sleep;
 
 use super::Script;
@@ -147,7 +145,7 @@ impl Application for Handlers {
 async fn fan_out(user: &User, parent: &TaskId) -> Result<TaskId, Error> {
     // The run must not end while a call is in flight.
     let _submitting = Waiting::begin(&user.recorder, "the last fan-out");
-    let (mut receipts, mut names, mut calls) = (Receipts::new(parent.clone()), vec![], vec![]);
+    let (mut receipts, mut names, mut calls) = (CallReceipts::new(parent.clone()), vec![], vec![]);
     for number in 0..2 {
         let part = Some((parent.to_string(), number));
         let payload = to_json(&Call { part, handling: Handling::FailOften, ..Call::default() })?;

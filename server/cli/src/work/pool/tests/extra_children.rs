@@ -1,6 +1,7 @@
 //! Tests of the number of children.
 
-use pinfold_recipes::{AttemptTerms, Cause, HANDOVER_TIMEOUT};
+use pinfold_recipes::Cause;
+use pinfold_recipes::internal::{AttemptTerms, HANDOVER_TIMEOUT};
 use tokio::time::Instant;
 
 use super::{NOTHING, Scene, settings, terms};

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fastrand::Rng;
-use pinfold_recipes::{Cause, HandlerOutcome};
+use pinfold_recipes::Cause;
+use pinfold_recipes::internal::HandlerOutcome;
 
 use super::{Scene, settings, task_id, terms};
 use crate::work::pool::child::{ChildPhase, PoolChild, Slot, SlotStage};

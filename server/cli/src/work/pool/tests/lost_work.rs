@@ -1,6 +1,7 @@
 //! Tests that the work of a lost task ends before its retry, and that no other child pays for that.
 
-use pinfold_recipes::{AttemptTerms, Cause};
+use pinfold_recipes::Cause;
+use pinfold_recipes::internal::AttemptTerms;
 
 use super::stopping::{alone, with_neighbour};
 use super::{NOTHING, SECOND, Scene, terms};

@@ -4,7 +4,7 @@ use futures::future::join_all;
 use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::Acl;
-use pinfold_recipes::inspect::{Inspector, JobSelection, JobState};
+use pinfold_recipes::internal::inspect::{Inspector, JobSelection, JobState};
 use pinfold_recipes::{PurgeOptions, RetryOutcome, TaskId, TaskQueue};
 use serde::Deserialize;
 use serde_json::{Value, json};

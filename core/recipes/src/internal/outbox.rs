@@ -1,6 +1,5 @@
 //! Jobs that commit together with a row of the application's database.
 //!
-//! This module is shared by Pinfold's own crates, and is not part of the stable API.
 //! `docs/jobs/outbox.md` describes the table, the receipts and the relay.
 
 pub use crate::base::payload::max_payload_for;
