@@ -58,8 +58,8 @@ const fn curator_lock(exclusive: &'static str, other: &'static str) -> Naming {
 }
 
 pub(crate) const ELECTION: Naming = exclusive_only("c-", "-");
-/// The scheme of a task queue's masters, which [`ELECTION`] also recognizes. Its tag announces that
-/// a master knows the marks of cancelled tasks.
+/// The scheme of a task queue's masters, which [`ELECTION`] also recognizes.
+// Read by 0.1.10, whose clients delete a cancelled assignment unless every master has the tag.
 pub(crate) const MASTER: Naming =
     Naming { other_exclusive: Some("-"), ..exclusive_only("c-", "-marks-") };
 /// The naming scheme for an election's priority queue. Candidates with a priority wait there before
@@ -113,18 +113,6 @@ impl Naming {
         let mut ranked: Vec<_> = names.iter().filter_map(|name| self.parse(name)).collect();
         ranked.sort_unstable();
         ranked
-    }
-
-    /// Returns `true` if all contenders among `names` have the exclusive tag that this scheme
-    /// writes.
-    pub(crate) fn has_written_all(&self, names: &[String]) -> bool {
-        let has_tag = |entry: &Ranked<'_>| {
-            entry
-                .name
-                .strip_suffix(entry.sequence)
-                .is_some_and(|rest| rest.ends_with(self.exclusive))
-        };
-        self.ranked(names).iter().all(has_tag)
     }
 
     /// Returns `true` if `name` is that of a contender in this scheme.

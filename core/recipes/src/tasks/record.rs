@@ -583,25 +583,25 @@ pub(crate) struct WorkerHead {
     /// tasks sets this to 0.
     pub(crate) capacity: u32,
     /// The number of offers that the master may make in addition to `capacity`. It has no effect if
-    /// `capacity` is 0. Masters of earlier releases, whose assignments are attempts, ignore it.
+    /// `capacity` is 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) prefetch: u32,
     #[serde(default)]
     pub(crate) abilities: Vec<String>,
-    /// Whether the worker writes a start record before it runs an offer.
+    /// Read by 0.1.10, whose masters otherwise count an offer as an attempt.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) records_starts: bool,
-    /// Whether the worker knows ordinary assignments, and returns those that it does not run.
+    /// Read by 0.1.10, whose masters otherwise make no ordinary assignment.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) runs_ordinary: bool,
     /// Whether the worker ends an assignment that has a [`Mark`]. If it also `isolates`, it alone
     /// enforces the time limits of its tasks.
     #[serde(rename = "marks", default, skip_serializing_if = "is_default")]
     pub(crate) handles_marks: bool,
-    /// Whether the worker can run tasks that have links to other tasks.
+    /// Read by 0.1.10, whose masters otherwise assign no task that has links.
     #[serde(rename = "links", default, skip_serializing_if = "is_default")]
     pub(crate) runs_links: bool,
-    /// The highest version of links that the worker can run. Release 0.1.1 sets only `runs_links`.
+    /// Read by 0.1.10, whose masters need 2 for outcomes, `on_failure_options` and `submit_once`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) links_version: u32,
     /// Whether the worker runs each suspect in a process of its own. The master then does not keep
@@ -621,6 +621,19 @@ pub(crate) struct WorkerHead {
     /// The task of each such handler, whether or not it has a limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering_tasks: Vec<CompactId>,
+}
+
+impl WorkerHead {
+    /// Returns the registration of a worker that claims its own tasks.
+    pub(crate) fn for_claims(abilities: Vec<String>) -> WorkerHead {
+        WorkerHead { abilities, runs_links: true, links_version: 2, ..WorkerHead::default() }
+    }
+
+    /// Returns the registration of a worker that receives up to `capacity` tasks from the master.
+    pub(crate) fn for_assignments(capacity: u32, abilities: Vec<String>) -> WorkerHead {
+        let head = WorkerHead::for_claims(abilities);
+        WorkerHead { capacity, records_starts: true, runs_ordinary: true, ..head }
+    }
 }
 
 /// The part of a worker's capacity that tasks with a process of their own may use.

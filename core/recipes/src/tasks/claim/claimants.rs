@@ -116,7 +116,7 @@ async fn register(
 ) -> Result<Arc<Registration>, Error> {
     retry_on_disconnect(client, || layout.prepare(client)).await?;
     retry_on_disconnect(client, || layout.prepare_assignments(client, worker)).await?;
-    let head = WorkerHead { abilities: abilities.to_vec(), ..WorkerHead::with_links() };
+    let head = WorkerHead::for_claims(abilities.to_vec());
     let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
     let registration = creator.register(client, &layout.worker(worker), &head).await?;
     let registration = registration.with_companion(layout.assignments(worker));

@@ -265,7 +265,7 @@ impl Dispatcher {
             }
             if let Some(failing) = self.policy.unpublished_failing(worker, now) {
                 let abilities = abilities.clone();
-                let head = WorkerHead { abilities, failing, ..WorkerHead::with_links() };
+                let head = WorkerHead { failing, ..WorkerHead::for_claims(abilities) };
                 none_if_unreadable(registration.write(encode(&head, b"")).await)?;
                 self.policy.on_published(worker, failing);
             }

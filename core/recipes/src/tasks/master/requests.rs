@@ -342,7 +342,7 @@ impl<'a> Requests<'a> {
                     let found = none_if_missing(client.get(&path).await)?;
                     let Some((data, stat)) = found else { return Ok(None) };
                     let head = match worker_head(&data) {
-                        Some(head) if head.records_starts && head.capacity > 0 => head,
+                        Some(head) if head.capacity > 0 => head,
                         head => return Ok(head),
                     };
                     let data = replacement(&data, &WorkerHead { capacity: 0, ..head });

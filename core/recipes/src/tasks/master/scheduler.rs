@@ -216,11 +216,9 @@ impl Scheduler {
         state.occupy(task, terms, self.now);
         let limits = TimeLimits::new(terms.timeouts, terms.number, state.isolates());
 
-        // An assignment can reach a worker of an earlier release that has just taken over the ID.
-        let records_starts = state.head.as_ref().is_none_or(|head| head.records_starts);
-        if terms.is_ordinary && records_starts {
+        if terms.is_ordinary {
             self.deadlines.await_start(task, worker, limits, age, self.now);
-        } else if terms.is_offer && records_starts {
+        } else if terms.is_offer {
             let check_delay = self.limiter.start_check_delay(task);
             let wait = OfferWait { check_delay, transfer_time: state.downloads.transfer_time() };
             self.deadlines.offer(task, worker, limits, age, wait, self.now);
@@ -228,6 +226,7 @@ impl Scheduler {
                 self.deadlines.watch(task, worker);
             }
         } else {
+            // A claimed task counts as started.
             state.downloads.remove(task);
             self.limiter.on_started(task, self.now);
             self.deadlines.start(task, worker, limits, age, self.now);

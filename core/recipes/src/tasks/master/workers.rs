@@ -141,10 +141,9 @@ impl WorkerState {
         self.head.as_ref().is_some_and(|head| head.isolates)
     }
 
-    fn is_capable(&self, lane: &LaneId, groups: &[usize]) -> bool {
+    fn is_capable(&self, groups: &[usize]) -> bool {
         groups.binary_search(&self.group).is_ok()
-            && (self.head.as_ref())
-                .is_some_and(|head| head.capacity > 0 && head.supports_links(lane.links_version))
+            && self.head.as_ref().is_some_and(|head| head.capacity > 0)
     }
 
     fn as_load<'a>(&'a self, worker: &'a str) -> Option<WorkerLoad<'a>> {
@@ -251,7 +250,7 @@ impl Workers {
     ) -> Eligible<'_> {
         let Workers { states, reservations, awaits_slot, .. } = self;
         let lane = &candidate.lane;
-        let capable = states.iter().filter(|(_, state)| state.is_capable(lane, groups));
+        let capable = states.iter().filter(|(_, state)| state.is_capable(groups));
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
 
         // A task that avoids no worker only needs to know whether a full one is healthy.

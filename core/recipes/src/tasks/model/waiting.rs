@@ -242,8 +242,6 @@ fn explain_due(
     let can_run =
         |worker: &&RegisteredWorker| head.options.needs.are_met_by(&worker.head.abilities);
     let capable: Vec<_> = workers.iter().filter(can_run).collect();
-    let version = head.options.links.version();
-    let lacks_links = !capable.iter().any(|worker| worker.head.supports_links(version));
     let all = |test: fn(&RegisteredWorker) -> bool| {
         !capable.is_empty() && capable.iter().all(|worker| test(worker))
     };
@@ -274,11 +272,6 @@ fn explain_due(
         WaitReason::unserved(format!(
             "a {task} with a limit must be assigned by a master, but the workers that can run it \
              claim their {task}s or are paused"
-        ))
-    } else if knows_all && lacks_links {
-        WaitReason::unserved(format!(
-            "the {task} has inputs, on_failure or submit_once, but the workers that can run it are \
-             of a release without these options"
         ))
     } else if let Some(worker) = workers.iter().find(has_handler) {
         WaitReason::restarting(words, &worker.id)

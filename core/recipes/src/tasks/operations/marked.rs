@@ -14,7 +14,6 @@ use crate::base::bulk;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::znode::none_if_unreadable;
-use crate::lock::naming::MASTER;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
@@ -26,22 +25,18 @@ use crate::tasks::record::mark::{Mark, Sequel};
 use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
 
 /// Returns `true` if the assignment with this stat may be marked. Its worker must be alive and must
-/// know marks, and so must every master candidate. Otherwise, the caller deletes the assignment.
+/// handle marks. Otherwise, the caller deletes the assignment.
 pub(crate) async fn may_mark(
     client: &Client,
     layout: &Layout,
     worker: &str,
     assignment: &Stat,
 ) -> Result<bool, Error> {
-    let found = client.get(&layout.worker(worker));
-    let listed = client.get_children(&layout.master());
-    let is_known = none_if_unreadable(found.await)?.is_some_and(|(data, stat)| {
+    let found = none_if_unreadable(client.get(&layout.worker(worker)).await)?;
+    let handles_marks = found.is_some_and(|(data, stat)| {
         stat.czxid < assignment.czxid && worker_head(&data).is_some_and(|head| head.handles_marks)
     });
-    let masters = none_if_unreadable(listed.await)?;
-    Ok(is_known
-        && masters.is_some_and(|(names, _)| MASTER.has_written_all(&names))
-        && !is_planted(client, Failpoint::CancelDeletesAssignment))
+    Ok(handles_marks && !is_planted(client, Failpoint::CancelDeletesAssignment))
 }
 
 /// Returns `true` if the server has refused a mark, but may accept the deletion of the assignment.

@@ -335,15 +335,14 @@ impl StateReader {
             for (id, read) in batch.iter().zip(heads.read(client, &layout.workers(), batch).await) {
                 let head = none_if_unreadable(read)?.and_then(|(data, _)| worker_head(&data));
                 let Some(head) = head else { continue };
-                let task = task.filter(|task| task.options.needs.are_met_by(&head.abilities));
+                let can_run =
+                    task.is_some_and(|task| task.options.needs.are_met_by(&head.abilities));
                 let mut is_paused = false;
-                if !is_served && let Some(task) = task {
+                if !is_served && can_run {
                     let marker =
                         none_if_unreadable(client.exists(&layout.paused_worker(id)).await)?;
                     is_paused = marker.flatten().is_some();
-                    is_served = !is_paused
-                        && head.capacity > 0
-                        && head.supports_links(task.options.links.version());
+                    is_served = !is_paused && head.capacity > 0;
                     if is_served {
                         capable.lock().insert(function.to_owned(), (*id).to_owned());
                     }

@@ -264,6 +264,15 @@ fn worker_keeps_its_stored_form() {
 }
 
 #[test]
+fn registration_has_the_fields_that_the_last_release_reads() {
+    let json = r#"{
+        "capacity":1,"abilities":[],"records_starts":true,"runs_ordinary":true,"links":true,
+        "links_version":2
+    }"#;
+    assert_stored(&WorkerHead::for_assignments(1, Vec::new()), json);
+}
+
+#[test]
 fn each_flag_of_a_worker_keeps_its_key() {
     let flags: &[Flag<WorkerHead>] = &[
         ("records_starts", |head| head.records_starts = true),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::{TaskHead, WorkerHead, is_default};
+use super::{TaskHead, is_default};
 use crate::base::payload::MAX_PAYLOAD;
 use crate::tasks::record::compact::CompactId;
 
@@ -15,9 +15,6 @@ pub const MAX_INPUTS: usize = 10_000;
 /// The number of ranges of IDs that fit into the header of a result of any size. A result of more
 /// than a quarter of [`MAX_PAYLOAD`] omits a longer list.
 const MAX_RANGES_OF_LARGE_RESULT: usize = 256;
-
-/// The highest [version](Links::version) of links that this release can run.
-const LINKS_VERSION: u32 = 2;
 
 /// The links of one task. They take no allocation if there are none, and are cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,13 +66,6 @@ impl Links {
 
     pub(crate) fn with_submit_once(&self, submit_once: bool) -> Links {
         Stored { submit_once, ..self.to_stored() }.into()
-    }
-
-    /// Returns the version that a worker must support to run the task, or 0 if there are no links.
-    pub(crate) fn version(&self) -> u32 {
-        let Some(stored) = &self.0 else { return 0 };
-        let has_options = stored.submit_once || !stored.on_failure_options.is_empty();
-        if has_options || !stored.outcomes.is_empty() { 2 } else { 1 }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -219,18 +209,6 @@ impl TaskHead {
             None if !self.options.links.outcomes().is_empty() => self.options.links.outputs(),
             None => Vec::new(),
         }
-    }
-}
-
-impl WorkerHead {
-    /// Returns the registration of a worker that can run all links of this release.
-    pub(crate) fn with_links() -> WorkerHead {
-        WorkerHead { runs_links: true, links_version: LINKS_VERSION, ..WorkerHead::default() }
-    }
-
-    /// Returns `true` if the worker can run a task whose links have this [version](Links::version).
-    pub(crate) fn supports_links(&self, version: u32) -> bool {
-        version <= self.links_version.max(self.runs_links.into())
     }
 }
 

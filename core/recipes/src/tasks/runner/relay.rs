@@ -268,9 +268,7 @@ impl Relay {
         if skipped == Skipped::default() {
             let first =
                 self.database.list(Query::List { waiting: 0, too_large: None, limit }).await?;
-            let has_room = |row: &ListedRow| {
-                row.max_waiting.is_some_and(|limit| limit == 0 || limit > waiting)
-            };
+            let has_room = |row: &ListedRow| row.max_waiting == 0 || row.max_waiting > waiting;
             if first.iter().all(has_room) {
                 return Ok(first);
             }

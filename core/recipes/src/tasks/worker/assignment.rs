@@ -44,16 +44,7 @@ impl WorkerOptions {
 
     /// Returns the worker's registration for the capacity that it advertises at the moment.
     pub(crate) fn head(&self, capacity: u32) -> WorkerHead {
-        let abilities = self.abilities.clone();
-        let records_starts = true;
-        let runs_ordinary = true;
-        WorkerHead {
-            capacity,
-            abilities,
-            records_starts,
-            runs_ordinary,
-            ..WorkerHead::with_links()
-        }
+        WorkerHead::for_assignments(capacity, self.abilities.clone())
     }
 }
 

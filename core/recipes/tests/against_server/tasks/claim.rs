@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use pinfold_client::{Acl, CreateMode, WatcherType};
-use pinfold_recipes::{Cause, MAX_PAYLOAD, TaskId, TaskOptions, TaskQueue, ensure_path};
+use pinfold_client::WatcherType;
+use pinfold_recipes::{Cause, MAX_PAYLOAD, TaskId, TaskOptions, TaskQueue};
 
 use crate::fixture::{Fixture, MULTI, advance_clock, children, connect, connect_with_long_session};
 
@@ -359,37 +359,6 @@ async fn unregistering_deletes_the_assignment_parent() {
         watch.next().await;
     }
     assert!(children(&client, &format!("{root}/assign")).await.is_empty());
-}
-
-/// With nine or more workers, clients of release 0.1.0 elect one that watches the queue for the
-/// others. Claims must neither depend on that client nor disturb its znodes.
-#[tokio::test]
-async fn many_workers_claim_beside_the_znodes_of_an_earlier_release() {
-    let fixture = Fixture::start();
-    let root = fixture.root("queue");
-    let client = fixture.client().await;
-    ensure_path(&client, &format!("{root}/standby")).await.expect("create the parent");
-    let paths = ["scout", "standby/mailbox"].map(|name| format!("{root}/{name}"));
-    for path in &paths {
-        client
-            .create(path, "", CreateMode::Ephemeral, &Acl::client_default())
-            .await
-            .expect("create");
-    }
-    let mut claiming = Vec::new();
-    for number in 0..12 {
-        let queue = TaskQueue::new(fixture.client().await, &root);
-        claiming.push(async move { queue.claim(&format!("w{number}")).await });
-    }
-    let queue = TaskQueue::new(client.clone(), &root);
-    let tasks = queue.submit_many(vec![Bytes::new(); 12]).await.expect("submit");
-    let mut claims = futures::future::try_join_all(claiming).await.expect("claim the tasks");
-    claims.sort_by_key(|claim| claim.task.clone());
-    assert!(claims.iter().map(|claim| &claim.task).eq(&tasks));
-    assert_eq!(children(&client, &format!("{root}/standby")).await, ["mailbox"]);
-    for path in &paths {
-        assert_eq!(client.get(path).await.expect("read the znode").1.version, 0);
-    }
 }
 
 #[tokio::test]

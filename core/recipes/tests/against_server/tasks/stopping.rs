@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, ErrorCode, ErrorKind};
+use pinfold_client::{Client, ErrorCode, ErrorKind};
 use pinfold_recipes::internal::inspect::{JobSelection, JobState};
 use pinfold_recipes::internal::{AppHost, AppWorker, HostHandle};
 use pinfold_recipes::{
@@ -303,16 +303,6 @@ async fn master_writes_the_outcome_when_the_session_ends() {
     let letter = stage.queue.dead_letter(&stays.task).await.unwrap().unwrap();
     assert_eq!((letter.cause, &*letter.reason), (Cause::Cancelled, "obsolete"));
     assert_eq!(stage.names("tasks").await, [returns.task.as_str()]);
-}
-
-#[tokio::test]
-async fn assignment_is_deleted_while_a_master_of_an_earlier_release_stands_by() {
-    let stage = Stage::start().await;
-    let candidate = format!("{}/master/c-0-", stage.root);
-    let acl = Acl::client_default();
-    stage.client.create(&candidate, "old", CreateMode::EphemeralSequential, &acl).await.unwrap();
-    let running = stage.cancelled(job()).await;
-    assert_eq!(stage.names("dead").await, [running.task.as_str()]);
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ mod units;
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, ErrorKind};
+use pinfold_client::{Client, ErrorKind};
 use pinfold_recipes::internal::HandlerOutcome;
 use pinfold_recipes::{
     Assignment, MAX_INPUTS, MAX_PAYLOAD, Master, MasterOptions, TaskId, TaskOptions, TaskQueue,
@@ -249,33 +249,6 @@ async fn claiming_workers_follow_a_workflow_without_a_master() {
         outcome = flow.outcome(&last) => {
             assert_eq!(outcome.unwrap_err(), format!("input {dependent} failed: broken"));
         }
-    }
-}
-
-#[tokio::test]
-async fn worker_of_an_earlier_release_receives_only_tasks_that_it_can_run() {
-    let alert = || plain().on_failure("alert");
-    for (record, known, unknown) in [
-        ("{\"capacity\":9}\n", plain(), alert()),
-        ("{\"capacity\":9,\"links\":true}\n", alert(), plain().submit_once(true)),
-        (
-            "{\"capacity\":9,\"links\":true}\n",
-            alert().on_failure_options(plain()),
-            alert().on_failure_options(plain().max_attempts(9)),
-        ),
-    ] {
-        let flow = Flow::start(0).await;
-        let path = format!("{}/workers/old", flow.root);
-        let acl = Acl::open_unsafe();
-        flow.client.create(&path, record, CreateMode::Ephemeral, &acl).await.unwrap();
-        let unknown = flow.submit(unknown).await;
-        let known = flow.submit(known).await;
-        let path = format!("{}/assign/old/{known}", flow.root);
-        while let (None, mut watch) = flow.client.exists_watch(&path).await.unwrap() {
-            watch.next().await;
-        }
-        flow.worker.drain().await;
-        assert!(flow.waits_for(&unknown).await.contains("a release without these options"));
     }
 }
 

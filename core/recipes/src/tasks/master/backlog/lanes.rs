@@ -32,8 +32,6 @@ pub(crate) struct LaneKey {
     pub(crate) kind: TaskKind,
     /// Whether the tasks need a process of their own. They must not hold up those that can share.
     pub(crate) needs_own_process: bool,
-    /// The version of the tasks' links, which workers of earlier releases would ignore.
-    pub(crate) links_version: u32,
     /// Whether the tasks have fairness keys.
     pub(crate) is_fair: bool,
 }
@@ -46,7 +44,6 @@ impl LaneKey {
             needs_master: head.options.key_limit.is_some() && limit.is_none(),
             kind: TaskKind::of(head),
             needs_own_process: head.needs_own_process(),
-            links_version: head.options.links.version(),
             is_fair: !head.options.fairness_key.is_empty(),
         }
     }

@@ -76,7 +76,6 @@ mod tests {
                 needs_master: false,
                 kind: TaskKind::New,
                 needs_own_process: false,
-                links_version: 0,
                 is_fair: false,
             }));
         }

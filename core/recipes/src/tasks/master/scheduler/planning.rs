@@ -249,16 +249,13 @@ impl Scheduler {
             return;
         };
 
-        // An ordinary assignment runs at once, and an offer only after its start is recorded. A
-        // worker that supports neither receives an assignment that counts as started.
-        let supports = |flag: fn(&WorkerHead) -> bool| state.head.as_ref().is_some_and(flag);
+        // An ordinary assignment runs at once, and an offer only after its start is recorded.
         let function_limit = self.functions.limit(lane.needs.function());
-        let is_ordinary = function_limit.is_none()
-            && supports(|head| head.runs_ordinary)
-            && ready.head.may_be_ordinary(ready.payload.len());
+        let is_ordinary =
+            function_limit.is_none() && ready.head.may_be_ordinary(ready.payload.len());
         ready.head.options.exclusive |= function_limit.is_some_and(|limit| limit.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
-        ready.head.scheduling.offer = !is_ordinary && supports(|head| head.records_starts);
+        ready.head.scheduling.offer = !is_ordinary;
 
         // The task counts against its worker and its limits before the multi is sent, so that the
         // next candidate cannot take the same room. `on_assign_reply` undoes this on a rejection.

@@ -29,8 +29,7 @@ pub struct Database {
 pub(super) struct ListedRow {
     pub(super) id: String,
     pub(super) size: u64,
-    /// `None` if a package of an earlier release has run the query.
-    pub(super) max_waiting: Option<u64>,
+    pub(super) max_waiting: u64,
 }
 
 impl Database {
@@ -70,7 +69,7 @@ impl Database {
         let convert = |mut row: Columns| ListedRow {
             id: row.text(),
             size: row.number().unwrap_or(0),
-            max_waiting: row.number(),
+            max_waiting: row.number().unwrap_or(0),
         };
         Ok(self.run(query).await?.into_iter().map(convert).collect())
     }

@@ -102,10 +102,7 @@ async fn find_untried_worker(
             let Some((data, stat)) = none_if_unreadable(read)? else { continue };
             // A worker that has registered again under the same ID may run other code.
             let is_untried = declined_by.get(id).is_none_or(|token| *token < stat.czxid);
-            let is_able = |worker: WorkerHead| {
-                worker.supports_links(task.head.options.links.version())
-                    && needs.are_met_by(&worker.abilities)
-            };
+            let is_able = |worker: WorkerHead| needs.are_met_by(&worker.abilities);
             if is_untried && worker_head(&data).is_some_and(is_able) {
                 declined_by.remove(id);
                 return Ok(Some(declined_by));

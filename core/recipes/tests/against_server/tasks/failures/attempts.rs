@@ -109,7 +109,7 @@ async fn offers_that_are_never_started_go_to_another_worker() {
     let _master = start_master(&client, &root, "m").await;
     let mut tasks = submit(&queue, 3, 1).await;
     // One worker is dead, one never answers its offer, and one never asks for a task.
-    register_frozen_worker(&client, &root, "{\"capacity\":1,\"records_starts\":true}\n").await;
+    register_frozen_worker(&client, &root, "{\"capacity\":1}\n").await;
     let hung = start_worker(&client, &root, "hung", 1).await;
     let ignored = next_offer(&hung).await;
     let deaf = start_worker(&client, &root, "deaf", 1).await;
@@ -164,23 +164,9 @@ async fn live_worker_restores_the_capacity_that_a_master_reset() {
     let root = fixture.root("app");
     let client = fixture.client().await;
     let _worker = start_worker(&client, &root, "w", 2).await;
-    let suspended = "{\"capacity\":0,\"records_starts\":true}\n";
+    let suspended = "{\"capacity\":0}\n";
     client.set(&format!("{root}/workers/w"), suspended, -1).await.expect("reset the capacity");
     wait_for_capacity(&client, &root, "w", 2).await;
-}
-
-#[tokio::test]
-async fn assignment_to_a_worker_of_an_earlier_release_counts_as_started() {
-    let fixture = Fixture::start();
-    let root = fixture.root("app");
-    let client = fixture.client().await;
-    let queue = TaskQueue::new(client.clone(), &root);
-    let _master = start_master(&client, &root, "m").await;
-    let task = submit(&queue, 1, 1).await.remove(0);
-    register_frozen_worker(&client, &root, "{\"capacity\":1,\"abilities\":[]}\n").await;
-    client.delete(&format!("{root}/workers/frozen"), -1).await.expect("unregister");
-    let reason = queue.result(&task).await.expect("get the dead letter").result;
-    assert_eq!(reason, Err("worker frozen vanished during attempt 1".to_owned()));
 }
 
 #[tokio::test]

@@ -79,7 +79,7 @@ impl Scheduler {
 /// Returns a scheduler with the worker `a`, which records starts.
 pub(super) fn scheduler_with_offers() -> Scheduler {
     let mut scheduler = scheduler(&[("a", 9)], 0);
-    let head = WorkerHead { capacity: 9, records_starts: true, ..WorkerHead::default() };
+    let head = WorkerHead { capacity: 9, ..WorkerHead::default() };
     scheduler.on_worker_read("a", Some(head), &mut Vec::new());
     scheduler
 }
@@ -147,16 +147,6 @@ fn lookup_of_an_earlier_offer_does_not_start_the_deadline() {
     offer(&mut scheduler);
     scheduler.on_starts_read("a", started_through(1, &[1]), &mut Vec::new());
     assert_eq!(scheduler.wait(Duration::from_secs(2)), []);
-}
-
-#[test]
-fn worker_of_an_earlier_release_keeps_its_tasks() {
-    let mut scheduler = scheduler(&[("a", 1)], 1);
-    let (_, worker, ready) = scheduler.assignments().remove(0);
-    assert!(!ready.head.scheduling.offer);
-    scheduler.on_assign_reply(&worker, ready, None, &mut Vec::new());
-    assert_eq!(scheduler.wait(WITHDRAWAL_DELAY), []);
-    assert_eq!(scheduler.planned(), []);
 }
 
 #[test]

@@ -11,7 +11,7 @@ fn after_first(ready: &mut Ready) {
 
 /// Returns a scheduler in which task 1 is assigned, and task 2 waits for it.
 fn with_dependent(edit: impl Fn(&mut Ready)) -> Scheduler {
-    let head = WorkerHead { capacity: 2, runs_links: true, ..WorkerHead::default() };
+    let head = WorkerHead { capacity: 2, ..WorkerHead::default() };
     let mut scheduler = scheduler(&[("a", 2)], 1);
     scheduler.on_worker_read("a", Some(head), &mut Vec::new());
     assert_eq!(scheduler.assigned(), [1]);

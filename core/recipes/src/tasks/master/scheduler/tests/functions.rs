@@ -20,7 +20,7 @@ fn of(function: &str) -> impl Fn(&mut Ready) {
 
 fn worker() -> WorkerHead {
     let abilities = vec!["hook()".to_owned(), "mail()".to_owned()];
-    WorkerHead { capacity: 9, abilities, records_starts: true, ..WorkerHead::default() }
+    WorkerHead { capacity: 9, abilities, ..WorkerHead::default() }
 }
 
 fn scheduler_with_functions() -> Scheduler {

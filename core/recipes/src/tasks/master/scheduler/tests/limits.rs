@@ -67,7 +67,7 @@ fn successor(record: WindowRecord, unstarted: &[u32], before: Option<&Scheduler>
         task: task(*n),
         found: Some(FoundAssignment { terms: terms.clone(), ..found() }),
     };
-    let head = WorkerHead { capacity: 9, records_starts: true, ..WorkerHead::default() };
+    let head = WorkerHead { capacity: 9, ..WorkerHead::default() };
     let scan = QueueSnapshot {
         workers: [("a".to_owned(), (1, Some(head)))].into(),
         assignments: unstarted.iter().map(offer).collect(),
