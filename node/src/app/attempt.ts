@@ -40,7 +40,8 @@ export function runAttempt(
   try {
     args = decodeCall(definition.subject, payload, definition.conversions);
     if (typeof attempt.failureType === "string") {
-      args = definition.failureArguments({ ...Object(args[0]), errorType: attempt.failureType });
+      const { error_type: _, ...failure } = Object(args[0]);
+      args = definition.failureArguments({ ...failure, errorType: attempt.failureType });
     }
     definition.checkCount(args);
   } catch (error) {

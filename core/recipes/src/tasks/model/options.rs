@@ -332,7 +332,7 @@ impl TaskOptions {
     /// until each of them has finished, and also runs if they have failed or were cancelled.
     ///
     /// In place of such a task's result, the payload has `{"$pinfold.type": "pinfold.JobFailure",
-    /// "value": failure}`. [`TaskOptions::on_failure`] lists the fields, and `error_type` is added.
+    /// "value": failure}`. [`TaskOptions::on_failure`] lists the fields.
     pub fn outcomes(
         self,
         outcomes: impl IntoIterator<Item = (impl Into<String>, TaskId)>,
@@ -345,7 +345,8 @@ impl TaskOptions {
     /// cause. Both are created in one multi.
     ///
     /// The new task has this task's priority and metadata. Its payload is `{"args": [failure]}`,
-    /// where `failure` has the fields `id`, `name`, `cause`, `reason` and `attempts`.
+    /// where `failure` has the fields `id`, `name`, `cause`, `reason`, `error_type` and
+    /// `attempts`.
     pub fn on_failure(self, name: impl Into<String>) -> TaskOptions {
         TaskOptions { on_failure: name.into(), ..self }
     }

@@ -14,7 +14,6 @@ use crate::base::session::unique_id;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::operations::submission::Enclosed;
-use crate::tasks::record::error_type::error_type_of;
 use crate::tasks::record::{DeadHead, TaskHead, TaskId};
 
 /// The number of times that the task's key may change before the settlement reports the conflict.
@@ -38,11 +37,7 @@ impl FailureTask {
             .inspect_err(|error| warn_skipped(task, error))
             .ok()?;
         head.options.failure_type = Some(letter.error_type().to_owned());
-        let mut failure = describe_failure(task, letter);
-        // A released handler may reject unknown fields, so omit a type that the reason implies.
-        if letter.error_type() == error_type_of(letter.cause, &letter.reason, None) {
-            failure.as_object_mut()?.remove("error_type");
-        }
+        let failure = describe_failure(task, letter);
         Some(FailureTask { head, payload: json!({ "args": [failure] }).to_string().into(), policy })
     }
 }
@@ -128,12 +123,12 @@ mod tests {
     #[test]
     fn payload_keeps_its_stored_form() {
         let letter = r#"{
-            "attempt":2,"reason":"no route","error_type":"OSError",
+            "attempt":2,"reason":"OSError: no route","error_type":"OSError",
             "task":{"attempt":2,"turn":2,"needs":["resize()","workflow:{\"on_failure\":\"alert\"}"]}
         }"#;
         let payload = r#"{"args":[{
             "attempts":2,"cause":"failed","error_type":"OSError","id":"t-0000000007",
-            "name":"resize","reason":"no route"
+            "name":"resize","reason":"OSError: no route"
         }]}"#;
         let task =
             FailureTask::of(&TaskId::from_sequence(7), &read(letter)).expect("a linked task");
