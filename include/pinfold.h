@@ -2869,8 +2869,11 @@ int32_t pinfold_reply_holds(const pinfold_reply_t *reply);
  */
 int64_t pinfold_reply_number(const pinfold_reply_t *reply);
 
-/** The former name of `pinfold_reply_state`. */
-const char *pinfold_reply_place(const pinfold_reply_t *reply);
+/**
+ * Returns the state of a job, which is `waiting`, `assigned`, `done` or `dead`, or NULL for other
+ * replies. The string is valid until the reply is freed.
+ */
+const char *pinfold_reply_state(const pinfold_reply_t *reply);
 
 /**
  * Returns the cause of a task's failure, which is `failed`, `vanished`, `deadline`, `cancelled` or
@@ -2990,12 +2993,6 @@ const char *pinfold_reply_result_child(const pinfold_reply_t *reply,
 /* ===============================================================================================
  * [13] Named accessors.
  * =============================================================================================== */
-
-/**
- * The state of the job, one of `waiting`, `assigned`, `done` or `dead`. NULL for other replies.
- * The string is valid until the reply is freed.
- */
-const char *pinfold_reply_state(const pinfold_reply_t *reply);
 
 /**
  * The ID of the group member. Set for `member_joined`, `member_updated`, `member_left`. An empty

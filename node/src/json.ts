@@ -15,12 +15,12 @@ const IDS: ReadonlySet<string> = new Set<Id>([
 /**
  * The shape of a record after `JSON.stringify`. A 64-bit identifier, such as a zxid, session ID or
  * fencing token, becomes a decimal string. Other 64-bit values, such as times and counts, become
- * numbers. The `state` of a task is serialized as `place`.
+ * numbers.
  */
 export type Json<T> = {
   readonly [Name in keyof T as T[Name] extends Date | null | Method
     ? never
-    : Exclude<Name, "state">]: T[Name] extends bigint
+    : Name]: T[Name] extends bigint
     ? Name extends Id
       ? string
       : number

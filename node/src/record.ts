@@ -152,7 +152,7 @@ function dateOf(time: bigint): Date | null {
 /** The names and fields of the accessors for each event kind. Other records have no kind. */
 const ACCESSORS_BY_KIND = new Map<unknown, [string, string][]>();
 for (const [name, [field, ...kinds]] of Object.entries(ACCESSORS)) {
-  for (const kind of kinds.length > 0 ? kinds : [undefined]) {
+  for (const kind of kinds) {
     ACCESSORS_BY_KIND.set(kind, [...(ACCESSORS_BY_KIND.get(kind) ?? []), [name, field]]);
   }
 }

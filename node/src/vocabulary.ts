@@ -1274,8 +1274,8 @@ export interface TaskResult {
 export interface TaskStatus {
   /** The ID of the job. */
   readonly task: string;
-  /** The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`. @hidden */
-  readonly place: "waiting" | "assigned" | "done" | "dead";
+  /** The state of the job, one of `waiting`, `assigned`, `done` or `dead`. */
+  readonly state: "waiting" | "assigned" | "done" | "dead";
   /**
    * The number of the next attempt for a waiting job, the current attempt for an assigned job, or
    * the last attempt for a finished job.
@@ -1299,8 +1299,6 @@ export interface TaskStatus {
    * assigned job, this is empty once the worker has started it.
    */
   readonly waitsFor: string;
-  /** The state of the job, one of `waiting`, `assigned`, `done` or `dead`. */
-  readonly state?: "waiting" | "assigned" | "done" | "dead";
 }
 
 /** The number of jobs in each state, and the workers and master of a queue. */
@@ -1570,7 +1568,7 @@ export const FIELDS = {
   partition: ["item", "token"],
   queue_item: ["data", "priority", "path"],
   task_result: ["task", "attempt", "worker", "result"],
-  task_status: ["task", "place", "attempt", "worker", "cause", "reason", "waitsFor"],
+  task_status: ["task", "state", "attempt", "worker", "cause", "reason", "waitsFor"],
   queue_counts: ["waiting", "assigned", "done", "dead", "workers", "master"],
   queue_metrics: [
     "waiting", "assigned", "done", "dead", "workers", "isPaused", "oldestWaitingMs", "waitedCount",
@@ -1608,7 +1606,6 @@ export const OWNERSHIP = {
 
 /** Maps each accessor to the field that it reads, and to the event kinds that have it. */
 export const ACCESSORS = {
-  state: ["place"],
   member: ["worker", "member_joined", "member_updated", "member_left"],
   capacity: ["attempt", "member_joined", "member_updated"],
   data: [

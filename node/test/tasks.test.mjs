@@ -143,7 +143,7 @@ test("a function for each name", async (t) => {
   await Worker.start(client, root, { id: "other" }, { "": ({ name }) => name, spare: shout });
   const done = await queue.result(plain);
   assert.deepEqual([done.worker, done.result.toString()], ["other", ""]);
-  assert.equal((await queue.status(unknown)).place, "waiting");
+  assert.equal((await queue.status(unknown)).state, "waiting");
   const claim = await queue.claim("painter", { abilities: ["paint()"] });
   assert.deepEqual([claim.task, claim.name], [unknown, "paint"]);
   await claim.fail("no brush", { error: new Error("no brush"), retryable: false });
@@ -274,7 +274,7 @@ test("a queue is looked after", async (t) => {
   assert.equal(await queue.cancel(tasks[1], "not wanted"), true);
   const claim = await new TaskQueue(other, root).claim("w");
   const status = await queue.status(claim.task);
-  assert.deepEqual([status.place, status.attempt, status.worker], ["assigned", 1, "w"]);
+  assert.deepEqual([status.state, status.attempt, status.worker], ["assigned", 1, "w"]);
   const progress = await queue.progress(claim.task);
   await claim.progress("half");
   const { kind, worker, payload } = (await progress.next()).value;

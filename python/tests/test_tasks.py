@@ -240,7 +240,7 @@ async def test_a_function_for_each_name(flavour: Flavour, hosts: str) -> None:
         await settle(other.start())
         done = await settle(queue.result(plain, timeout=20))
         assert (done.worker, done.result) == ("other", b"")
-        assert (await settle(queue.status(unknown))).place == "waiting"
+        assert (await settle(queue.status(unknown))).state == "waiting"
         claim = await settle(queue.claim("painter", ["paint()"]))
         assert (claim.task, claim.name) == (unknown, "paint")
         await settle(claim.release())

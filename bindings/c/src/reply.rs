@@ -50,7 +50,7 @@ pub(crate) struct Reply {
     counts: Option<pinfold_counts_t>,
     holds: bool,
     number: i64,
-    place: Option<CString>,
+    state: Option<CString>,
     cause: Option<CString>,
     reason: Option<CString>,
     name: Option<CString>,
@@ -169,7 +169,7 @@ impl Reply {
                 ("path", Field::Text(path)) => self.path = Some(c_string(&path)),
                 ("task" | "item", Field::Text(task)) => self.task = Some(c_string(&task)),
                 ("worker" | "id", Field::Text(worker)) => self.worker = Some(c_string(&worker)),
-                ("place", Field::Text(place)) => self.place = Some(c_string(&place)),
+                ("state", Field::Text(state)) => self.state = Some(c_string(&state)),
                 ("cause", Field::Text(cause)) => self.cause = Some(c_string(&cause)),
                 ("reason", Field::Text(reason)) => self.reason = Some(c_string(&reason)),
                 ("name", Field::Text(name)) => self.name = Some(c_string(&name)),
@@ -515,10 +515,11 @@ pub extern "C" fn pinfold_reply_number(reply: *const pinfold_reply_t) -> i64 {
     field(reply, 0, |reply| reply.number)
 }
 
-/// The former name of `pinfold_reply_state`.
+/// Returns the state of a job, which is `waiting`, `assigned`, `done` or `dead`, or NULL for other
+/// replies. The string is valid until the reply is freed.
 #[unsafe(no_mangle)]
-pub extern "C" fn pinfold_reply_place(reply: *const pinfold_reply_t) -> *const c_char {
-    field(reply, ptr::null(), |reply| pointer(reply.place.as_ref()))
+pub extern "C" fn pinfold_reply_state(reply: *const pinfold_reply_t) -> *const c_char {
+    field(reply, ptr::null(), |reply| pointer(reply.state.as_ref()))
 }
 
 /// Returns the cause of a task's failure, which is `failed`, `vanished`, `deadline`, `cancelled` or

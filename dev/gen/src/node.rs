@@ -221,14 +221,13 @@ fn record(out: &mut String, entry: &RecordType) {
     doc(out, "", entry.doc);
     let _ = writeln!(out, "export interface {} {{", pascal(entry.name));
     for field in entry.fields {
-        let hidden = if entry.hides(field) { " @hidden" } else { "" };
         let kind = match field.enumeration().filter(|_| field.kind == Kind::I32) {
             Some(entry) => {
                 doc(out, "  ", entry.doc);
                 pascal(entry.name)
             }
             None => {
-                doc(out, "  ", &format!("{}{hidden}", field.doc));
+                doc(out, "  ", field.doc);
                 choices(field).unwrap_or_else(|| field_type(field.kind).to_owned())
             }
         };
@@ -451,7 +450,7 @@ mod tests {
 
     #[test]
     fn text_field_with_listed_values_gets_a_union_type() {
-        let field = |doc| FieldType { name: "place", kind: Kind::Text, doc };
+        let field = |doc| FieldType { name: "state", kind: Kind::Text, doc };
         let typed = |doc| choices(&field(doc));
         let union = typed("The state, one of `here` or `there`.");
         assert_eq!(union.as_deref(), Some(r#""here" | "there""#));

@@ -172,7 +172,7 @@ fn record(out: &mut String, entry: &RecordType, names: &mut Vec<String>) {
     let tuple_name = if is_stat { format!("_{name}") } else { name.clone() };
     let _ = writeln!(out, "\n\nclass {tuple_name}(NamedTuple):\n    \"\"\"{}\"\"\"\n", entry.doc);
     for field in entry.fields {
-        record_field(out, field, entry.hides(field));
+        record_field(out, field);
     }
     for (accessor, field) in entry.accessors() {
         accessors::property(out, accessor, field);
@@ -183,15 +183,14 @@ fn record(out: &mut String, entry: &RecordType, names: &mut Vec<String>) {
     names.push(name);
 }
 
-fn record_field(out: &mut String, field: &FieldType, is_hidden: bool) {
+fn record_field(out: &mut String, field: &FieldType) {
     let enumeration = field.enumeration().filter(|_| field.kind == Kind::I32);
     let (kind, doc) = match enumeration {
         Some(entry) => (pascal(entry.name), entry.doc),
         None => (kind_name(field.kind, false).to_owned(), field.doc),
     };
     let _ = writeln!(out, "    {}: {kind}", field.name);
-    let meta = if is_hidden { "\n\n    :meta private:\n    " } else { "" };
-    let _ = writeln!(out, "    \"\"\"{}{meta}\"\"\"", doc.replace('`', "``"));
+    let _ = writeln!(out, "    \"\"\"{}\"\"\"", doc.replace('`', "``"));
 }
 
 // The base class that provides the operations of both clients (`_operations.py`).

@@ -62,7 +62,7 @@ for (const [title, name, place] of [
   test(`app.work() ${title}`, async (t) => {
     const { job, worker } = await startJob(t, name, process.execPath, ["tasks.mjs", "work"]);
     assert.deepEqual(await once(worker, "exit"), [0, null]);
-    assert.equal((await job.status()).place, place);
+    assert.equal((await job.status()).state, place);
   });
 }
 

@@ -19,13 +19,13 @@ test("a handler cleans up before its job returns to the queue", async (t) => {
     events.emit("started");
     await once(currentTask().signal, "abort");
     await sleep(100);
-    ({ place } = await job.status());
+    ({ state: place } = await job.status());
   });
   const job = await wait.submit();
   const [worker] = await Promise.all([app.worker(), once(events, "started")]);
   await worker.stop({ graceMs: 10 });
   const status = await job.status();
-  assert.deepEqual([place, status.place, status.attempt], ["assigned", "waiting", 1]);
+  assert.deepEqual([place, status.state, status.attempt], ["assigned", "waiting", 1]);
 });
 
 test("a result counts unless the handler has seen the stop", async (t) => {
@@ -40,7 +40,7 @@ test("a result counts unless the handler has seen the stop", async (t) => {
   const jobs = await task.submitMany([[true], [false]]);
   const [worker] = await Promise.all([app.worker(), once(events, "started")]);
   await worker.stop({ graceMs: 10 });
-  const places = await Promise.all(jobs.map(async (job) => (await job.status()).place));
+  const places = await Promise.all(jobs.map(async (job) => (await job.status()).state));
   assert.deepEqual(places, ["waiting", "done"]);
 });
 

@@ -45,7 +45,7 @@ test("a second signal returns the running task", async (t) => {
   const running = worker.run({ graceMs: 100_000 });
   const task = await queue.submit("");
   await running;
-  assert.equal((await queue.status(task)).place, "waiting");
+  assert.equal((await queue.status(task)).state, "waiting");
 });
 
 test("stopping a stopped worker or master succeeds", async (t) => {

@@ -93,7 +93,7 @@ export async function values(client: Client, at: string | undefined): Promise<vo
   to satisfies string;
   const mail = Worker.json(async (letter: { to: string }) => letter.to);
   await Worker.start(client, "/app", { id: "m" }, mail);
-  if ((await queue.status("t-1"))?.place === "done") return;
+  if ((await queue.status("t-1"))?.state === "done") return;
 }
 
 export function branch(error: unknown): string {

@@ -36,7 +36,7 @@ export function constructors(client: Client): unknown[] {
 export async function values(client: Client, error: PinfoldError): Promise<void> {
   const queue = new TaskQueue(client, "/app");
   // @ts-expect-error the state is called "done", not "completed"
-  if ((await queue.status("t-1"))?.place === "completed") return;
+  if ((await queue.status("t-1"))?.state === "completed") return;
   // @ts-expect-error the cause is unknown
   if ((await queue.deadLetters())[0]?.cause === "error") return;
   // @ts-expect-error the error code is unknown

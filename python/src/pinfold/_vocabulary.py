@@ -985,11 +985,8 @@ class TaskStatus(NamedTuple):
 
     task: str
     """The ID of the job."""
-    place: str
-    """The former name of ``state``, one of ``waiting``, ``assigned``, ``done`` or ``dead``.
-
-    :meta private:
-    """
+    state: str
+    """The state of the job, one of ``waiting``, ``assigned``, ``done`` or ``dead``."""
     attempt: int
     """The number of the next attempt for a waiting job, the current attempt for an assigned job, or the last attempt for a finished job."""
     worker: str
@@ -1000,11 +997,6 @@ class TaskStatus(NamedTuple):
     """A human-readable description of the failure."""
     waits_for: str
     """The reason why a waiting job is unassigned: it is not due yet, the queue is paused, or no registered worker can process it. Empty if the job is only waiting for its turn. For an assigned job, this is empty once the worker has started it."""
-
-    @property
-    def state(self) -> str:
-        """The state of the job, one of ``waiting``, ``assigned``, ``done`` or ``dead``."""
-        return self.place
 
 
 class QueueCounts(NamedTuple):

@@ -58,7 +58,7 @@ def test_fixture_runs_an_application(pinfold_worker: Callable[[pinfold.App], Non
     job = sample_tasks.double_twice.submit(Price(Decimal("1.5")))
     assert job.result() == sample_tasks.double_twice.job(job.id).result(0) == Price(Decimal(6))
     assert sample_tasks.app.job(job.id).result() == {"amount": "6.0"}
-    assert (job.status().place, job.progress(), job.cancel()) == ("done", None, False)
+    assert (job.status().state, job.progress(), job.cancel()) == ("done", None, False)
     job = sample_tasks.describe.submit()
     job_id, name, attempt, token, _ = job.result()
     assert (job_id, name, attempt) == (job.id, "describe", 1)
@@ -258,7 +258,7 @@ async def test_async_worker_uses_the_callers_loop(app: pinfold.App) -> None:
         waiting = asyncio.ensure_future(job.result_async())
         await started.wait()
         waiting.cancel()
-        assert (await job.status_async()).place == "assigned"
+        assert (await job.status_async()).state == "assigned"
         released.set()
         assert await job.result_async() == "True"
 
@@ -287,7 +287,7 @@ def test_credentials_come_from_the_environment(
     app.close()
     (tmp_path / "auth").write_text("digest:ann:secret\n")
     monkeypatch.setenv("PINFOLD_AUTH", f"digest:bob:other\n@{tmp_path / 'auth'}")
-    assert app.remote("add").submit().status().place == "waiting"
+    assert app.remote("add").submit().status().state == "waiting"
     app.close()
 
 

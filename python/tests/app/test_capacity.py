@@ -58,7 +58,7 @@ def test_worker_can_be_stopped_while_it_repeats_a_denied_result(hosts: str) -> N
             worker.stop()
             status = queue.status(task)
         assert status is not None
-        assert (status.place, status.attempt) == ("waiting", 1)
+        assert (status.state, status.attempt) == ("waiting", 1)
 
 
 def test_worker_starts_on_a_full_server_and_stores_its_schedule_later() -> None:

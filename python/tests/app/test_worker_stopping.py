@@ -26,14 +26,14 @@ def test_handler_cleans_up_before_its_job_returns_to_the_queue(hosts: str) -> No
             await asyncio.sleep(1000)
         finally:
             await asyncio.sleep(0.1)
-            places.append((await job.status_async()).place)
+            places.append((await job.status_async()).state)
 
     job = wait.submit()
     with app.worker() as worker:
         assert started.wait(PATIENCE)
         worker.stop(0.01)
         assert places == ["assigned"]
-    assert (job.status().place, job.status().attempt) == ("waiting", 1)
+    assert (job.status().state, job.status().attempt) == ("waiting", 1)
     app.close()
 
 
@@ -54,7 +54,7 @@ def test_result_counts_unless_the_handler_has_seen_the_stop(hosts: str) -> None:
     with app.worker(concurrency=2) as worker:
         started.wait()
         worker.stop(0.01)
-    assert [job.status().place for job in (aware, unaware)] == ["waiting", "done"]
+    assert [job.status().state for job in (aware, unaware)] == ["waiting", "done"]
     app.close()
 
 
@@ -95,7 +95,7 @@ def test_failed_master_stops_the_worker(hosts: str, hangs: bool) -> None:
         assert "NO_AUTH" in str(error)
         assert client.get_children("/app/workers").names == []
     if hangs:
-        assert (job.status().place, job.status().attempt) == ("waiting", 1)
+        assert (job.status().state, job.status().attempt) == ("waiting", 1)
     else:
         assert job.result(PATIENCE) == "exported"
     released.set()

@@ -101,7 +101,7 @@ def test_base_exception_in_a_claim_block_fails_the_attempt(hosts: str) -> None:
         task = queue.submit(b"", max_attempts=1)
         with pytest.raises(Abort), queue.claim():
             raise Abort
-        assert queue.status(task).place == "dead"
+        assert queue.status(task).state == "dead"
 
 
 async def test_closing_the_client_during_a_claim_uses_no_attempt(hosts: str) -> None:
@@ -170,7 +170,7 @@ async def test_blocked_event_loop_starts_no_task(hosts: str, queue: pinfold.Task
             claims = pinfold.TaskQueue(other, "/claimed")
             for each in (queue, claims):
                 task = each.submit(b"", max_attempts=1)
-                while each.status(task).place == "waiting":
+                while each.status(task).state == "waiting":
                     other.sync("/")
             with pinfold.Worker(other, "/app", "healthy", lambda _: None):
                 assert queue.drain(timeout=60).done == 1
@@ -196,7 +196,7 @@ async def test_task_behind_a_blocking_handler_does_not_miss_its_deadline(
             handler = block_until_second_finishes
             await pinfold.asyncio.Worker(client, "/app", handler=handler, capacity=2).start()
             await asyncio.to_thread(queue.drain, timeout=60)
-        return bool(queue.status(second).place == "done")
+        return bool(queue.status(second).state == "done")
 
     # An overloaded machine can make the second task miss its deadline for real, so try again.
     assert await both_complete() or await both_complete() or await both_complete()

@@ -51,7 +51,7 @@ async def test_signal_lets_the_running_task_finish(
         first, second = queue.submit_many([b"", b""])
         await run_worker(flavour, hosts, handler)
         assert queue.result(first, timeout=60).result == b"finished"
-        assert queue.status(second).place == "waiting"
+        assert queue.status(second).state == "waiting"
 
 
 async def test_second_signal_returns_the_running_task(flavour: Flavour, hosts: str) -> None:
@@ -70,7 +70,7 @@ async def test_second_signal_returns_the_running_task(flavour: Flavour, hosts: s
             await run_worker(flavour, hosts, handler)
         finally:
             stopped.set()
-        assert queue.status(task).place == "waiting"
+        assert queue.status(task).state == "waiting"
 
 
 async def test_one_signal_stops_every_recipe_on_the_loop(hosts: str) -> None:
@@ -79,7 +79,7 @@ async def test_one_signal_stops_every_recipe_on_the_loop(hosts: str) -> None:
         worker = module.Worker(client, "/app", handler=lambda _: os.kill(os.getpid(), SIGNALS[0]))
         task = await module.submit(client, "/app", b"")
         await asyncio.gather(worker.run(), module.Master(client, "/app").run())
-        assert (await module.TaskQueue(client, "/app").status(task)).place == "done"
+        assert (await module.TaskQueue(client, "/app").status(task)).state == "done"
 
 
 async def test_stopping_a_stopped_recipe_succeeds(flavour: Flavour, hosts: str) -> None:

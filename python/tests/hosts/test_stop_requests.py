@@ -84,7 +84,7 @@ def place_after_exit(server: pinfold.Server, worker: subprocess.Popen[str]) -> s
     assert "unconfirmed" not in log
     server.restore_link()
     with pinfold.Client(server.address) as client:
-        return pinfold.TaskQueue(client, "/app").status("t-0000000000").place
+        return pinfold.TaskQueue(client, "/app").status("t-0000000000").state
 
 
 def test_copy_of_a_signal_is_ignored_even_if_python_sees_it_late(server: pinfold.Server) -> None:

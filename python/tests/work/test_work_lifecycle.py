@@ -53,7 +53,7 @@ def test_ctrl_c_finishes_tasks_and_a_second_one_returns_them(hosts: str, tmp_pat
         # A signal that closely follows the first counts as its copy.
         assert supervisor.interrupt_until_exit() == 0
         statuses = [job.status() for job in (hung, late)]
-        assert [(status.place, status.attempt) for status in statuses] == [("waiting", 1)] * 2
+        assert [(status.state, status.attempt) for status in statuses] == [("waiting", 1)] * 2
 
 
 def test_sigkill_of_the_supervisor_leaves_no_process(hosts: str, tmp_path: Path) -> None:

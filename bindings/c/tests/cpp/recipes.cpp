@@ -70,7 +70,7 @@ static void test_task_handlers(pinfold::Client& client, pinfold::Client& other) 
     EXPECT(queue.nothrow().result(bad).error().cause() == "failed");
     const auto dead = queue.dead_letters();
     EXPECT(dead.size() == 1 && dead[0].task == bad && dead[0].attempt == 2 && dead[0].ended > 0ms);
-    EXPECT(!queue.status("t-0000099999") && queue.status(good)->place == "done");
+    EXPECT(!queue.status("t-0000099999") && queue.status(good)->state == "done");
     EXPECT(queue.counts().done == 1 && queue.counts().master == "m");
     EXPECT_ERROR(PINFOLD_ERR_INVALID_ARGUMENT, "listener", client.worker("/app", "w", {}));
 }

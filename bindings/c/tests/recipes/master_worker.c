@@ -87,11 +87,10 @@ static void test_claims(pinfold_client_t *client)
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT_OK(pinfold_task_queue_status(client, "/c-queue", bad, SOON, &reply));
     EXPECT(strcmp(pinfold_reply_state(reply), "dead") == 0);
-    EXPECT(strcmp(pinfold_reply_place(reply), "dead") == 0);
     EXPECT(pinfold_reply_attempt(reply) == 3 && strcmp(pinfold_reply_cause(reply), "failed") == 0);
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT_OK(pinfold_task_queue_status(client, "/c-queue", "t-0000999999", SOON, &reply));
-    EXPECT(pinfold_reply_place(reply) == NULL);
+    EXPECT(pinfold_reply_state(reply) == NULL);
     EXPECT_OK(pinfold_reply_free(reply));
 
     EXPECT_OK(pinfold_task_queue_counts(client, "/c-queue", SOON, &reply));

@@ -1,7 +1,7 @@
-//! Named accessors for the fields of records.
+//! Named accessors for the fields of events.
 //!
 //! One event type serves all recipes, so the meaning of some fields depends on the event's kind. An
-//! accessor names one such meaning. It can also give a field a better name.
+//! accessor names one such meaning.
 
 use super::{FieldType, RecordType};
 
@@ -12,7 +12,7 @@ pub struct Accessor {
     /// The name in snake case.
     pub name: &'static str,
     /// The event kinds that have this value. For any other kind, the accessor returns an empty
-    /// value. If the list is empty, the accessor replaces the field's name in the reference.
+    /// value.
     pub kinds: &'static [&'static str],
     field: &'static str,
     summary: &'static str,
@@ -21,10 +21,7 @@ pub struct Accessor {
 impl Accessor {
     /// Returns the reference documentation, in full sentences.
     pub fn doc(&self) -> String {
-        match self.kinds {
-            [] => format!("{}.", self.summary),
-            kinds => format!("{}. Set for `{}`.", self.summary, kinds.join("`, `")),
-        }
+        format!("{}. Set for `{}`.", self.summary, self.kinds.join("`, `"))
     }
 }
 
@@ -37,12 +34,6 @@ impl RecordType {
             let read = fields.iter().filter(|field| field.name == accessor.field);
             read.map(move |field| (accessor, field))
         })
-    }
-
-    /// Returns `true` if an accessor replaces `field` in the reference.
-    pub fn hides(&self, field: &FieldType) -> bool {
-        self.accessors()
-            .any(|(accessor, read)| accessor.kinds.is_empty() && read.name == field.name)
     }
 }
 
@@ -57,18 +48,10 @@ const fn accessor(
 
 fn accessors_of(record: &str) -> &'static [Accessor] {
     match record {
-        "task_status" => TASK_STATUS,
         "recipe_event" => RECIPE_EVENT,
         _ => &[],
     }
 }
-
-static TASK_STATUS: &[Accessor] = &[accessor(
-    "state",
-    "place",
-    &[],
-    "The state of the job, one of `waiting`, `assigned`, `done` or `dead`",
-)];
 
 static RECIPE_EVENT: &[Accessor] = &[
     accessor(

@@ -322,9 +322,9 @@ pub(super) static RECORDS: &[RecordType] = &[
         fields: &[
             field("task", Kind::Text, "The ID of the job."),
             field(
-                "place",
+                "state",
                 Kind::Text,
-                "The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`.",
+                "The state of the job, one of `waiting`, `assigned`, `done` or `dead`.",
             ),
             field(
                 "attempt",

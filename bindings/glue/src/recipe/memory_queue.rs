@@ -186,7 +186,7 @@ fn unfinished(queue: &testing::MemoryQueue, task: &TaskId) -> Error {
     let Some(status) = queue.status(task) else {
         return Error::new(NoNode as i32, format!("task {task} does not exist"));
     };
-    let reason = match status.state() {
+    let reason = match status.state {
         TaskState::Assigned => "it is still running",
         _ if status.waits_for.is_empty() => "an earlier job is still running",
         _ => &status.waits_for,

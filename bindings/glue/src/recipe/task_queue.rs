@@ -206,12 +206,12 @@ pub(super) fn keyed_task(task: KeyedTask) -> Value {
 }
 
 pub(super) fn status(status: TaskStatus) -> Record {
-    let TaskStatus { task, place, attempt, worker, setback, waits_for } = status;
+    let TaskStatus { task, state, attempt, worker, setback, waits_for } = status;
     let (cause, reason) =
         setback.map(|(cause, reason)| (cause.as_str(), reason)).unwrap_or_default();
     Record::new([
         ("task", Field::Text(task.to_string())),
-        ("place", Field::Text(place.as_str().to_owned())),
+        ("state", Field::Text(state.as_str().to_owned())),
         ("attempt", Field::Int(attempt)),
         ("worker", Field::Text(worker)),
         ("cause", Field::Text(cause.to_owned())),

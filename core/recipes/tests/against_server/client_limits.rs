@@ -72,7 +72,7 @@ async fn status_of_a_waiting_task_fits_a_small_in_flight_limit() {
         let options = Options { in_flight_limit, ..Options::new(&fixture.hosts) };
         let queue = TaskQueue::new(Client::connect(options).await.unwrap(), &root);
         let status = queue.status(&tasks[0]).await.unwrap().unwrap();
-        assert_eq!(status.state(), TaskState::Waiting);
+        assert_eq!(status.state, TaskState::Waiting);
     }
 }
 

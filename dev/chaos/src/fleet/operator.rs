@@ -250,7 +250,7 @@ fn parse_id(job: &str) -> Result<TaskId> {
 
 /// Returns the state in a job's `outcome` line.
 fn describe(status: Option<TaskStatus>) -> &'static str {
-    match status.map(|status| (status.state(), status.setback)) {
+    match status.map(|status| (status.state, status.setback)) {
         None => "missing",
         Some((TaskState::Done, _)) => "done",
         Some((TaskState::Dead, Some((Cause::Cancelled, _)))) => "cancelled",

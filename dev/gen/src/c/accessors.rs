@@ -1,4 +1,4 @@
-//! Generates the C functions for the named accessors of events and replies.
+//! Generates the C functions for the named accessors of events.
 
 use std::fmt::Write as _;
 
@@ -9,29 +9,15 @@ use super::rust::{GENERATED_NOTICE, formatted, generated_path};
 use super::scalar_type;
 use crate::Outputs;
 
-const IMPORTS: &str = "use crate::kinds::{pinfold_recipe_event_t, pinfold_reply_t};\
+const IMPORTS: &str = "use crate::kinds::pinfold_recipe_event_t;\
                        use std::ffi::c_char; use std::mem::MaybeUninit;\n\n";
 
 pub(super) fn outputs() -> Outputs {
     let mut out = format!("//! Named accessors.\n//!\n//! {GENERATED_NOTICE}\n\n{IMPORTS}");
     for (accessor, field) in API.records.iter().flat_map(|record| record.accessors()) {
-        match accessor.kinds {
-            [] => reply_accessor(&mut out, accessor, field),
-            _ => event_accessor(&mut out, accessor, field),
-        }
+        event_accessor(&mut out, accessor, field);
     }
     vec![(generated_path("accessors"), formatted(&out))]
-}
-
-fn reply_accessor(out: &mut String, accessor: &Accessor, field: &FieldType) {
-    let note = "NULL for other replies. The string is valid until the reply is freed.";
-    doc(out, &format!("{} {note}", accessor.doc()));
-    let _ = writeln!(
-        out,
-        "#[unsafe(no_mangle)] pub extern \"C\" fn pinfold_reply_{}(reply: *const pinfold_reply_t) \
-         -> *const c_char {{ crate::reply::pinfold_reply_{}(reply) }}\n",
-        accessor.name, field.name
-    );
 }
 
 fn event_accessor(out: &mut String, accessor: &Accessor, field: &FieldType) {

@@ -192,7 +192,6 @@ pub(super) fn accessor(field: &FieldType) -> &'static str {
         ("data" | "payload" | "result", _) => "data",
         ("task" | "item", _) => "task",
         ("worker" | "id", _) => "worker",
-        ("place", _) => "state",
         ("capacity" | "priority", _) => "number",
         ("cron" | "zone" | "missed" | "waits_for" | "check_path", _) => "text",
         (name, Kind::Text | Kind::Path | Kind::Stat) => name,

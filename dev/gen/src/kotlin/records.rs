@@ -45,12 +45,12 @@ fn record_class(out: &mut String, record: &RecordType) {
     for field in record.fields {
         let kind = read(field).kind;
         let text = field.enumeration().map_or(field.doc, |entry| entry.doc);
-        doc(out, "    ", &format!("{}{text}", if record.hides(field) { "@suppress " } else { "" }));
+        doc(out, "    ", text);
         let _ = writeln!(out, "    {visibility} val {}: {kind},", property(field));
     }
     let has_bytes = |field: &FieldType| matches!(field.kind, Kind::Bytes | Kind::NullableBytes);
     if is_internal || !record.fields.iter().any(has_bytes) {
-        accessors(out, record);
+        let _ = writeln!(out, ")");
     } else {
         equality_methods(out, &name, record.fields);
     }
@@ -61,20 +61,6 @@ fn record_class(out: &mut String, record: &RecordType) {
         let _ = writeln!(out, "        {},", expression.replace("it", &format!("fields[{index}]")));
     }
     let _ = writeln!(out, "    )\n}}");
-}
-
-/// Closes the constructor, and appends a class body if the record has renamed fields.
-///
-/// Accessors of events are left out, because Kotlin has a class for each kind of event.
-fn accessors(out: &mut String, record: &RecordType) {
-    let mut body = String::new();
-    for (accessor, field) in record.accessors().filter(|(accessor, _)| accessor.kinds.is_empty()) {
-        let name = camel(accessor.name);
-        let kind = read(field).kind;
-        doc(&mut body, "    ", &accessor.doc());
-        let _ = writeln!(body, "    public val {name}: {kind} get() = {}", property(field));
-    }
-    let _ = if body.is_empty() { writeln!(out, ")") } else { writeln!(out, ") {{\n{body}}}") };
 }
 
 /// Appends `equals` and `hashCode` overrides that compare byte arrays by content. Kotlin compares

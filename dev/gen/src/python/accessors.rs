@@ -17,9 +17,6 @@ pub(super) fn property(out: &mut String, accessor: &Accessor, field: &FieldType)
         Kind::Bytes => "b\"\"",
         _ => "0",
     };
-    let condition = match accessor.kinds {
-        [] => String::new(),
-        kinds => format!(" if self.kind in {kinds:?} else {empty}"),
-    };
-    let _ = writeln!(out, "        return self.{}{condition}", field.name);
+    let (field, kinds) = (field.name, accessor.kinds);
+    let _ = writeln!(out, "        return self.{field} if self.kind in {kinds:?} else {empty}");
 }

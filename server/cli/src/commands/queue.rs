@@ -482,7 +482,7 @@ async fn status(arguments: &TaskArgs) -> Result<u8, Failure> {
 }
 
 fn status_line(found: &TaskStatus, json: bool) -> String {
-    let TaskStatus { task, place, attempt, worker, setback, waits_for } = found;
+    let TaskStatus { task, state: place, attempt, worker, setback, waits_for } = found;
     let place = place.as_str();
     let cause = setback.as_ref().map(|(cause, _)| cause.as_str());
     let reason = setback.as_ref().map(|(_, reason)| reason);

@@ -49,9 +49,8 @@ const START_PATIENCE: Duration = Duration::from_millis(100);
 pub struct TaskStatus {
     /// The ID of the task.
     pub task: TaskId,
-    /// The released name of [`TaskStatus::state`].
-    #[doc(hidden)]
-    pub place: TaskState,
+    /// The current state of the task.
+    pub state: TaskState,
     /// The attempt number, starting at 1, or 0 if unknown. It refers to the next attempt of a
     /// waiting task, the current attempt of an assigned task, and the last attempt of a finished
     /// task.
@@ -69,17 +68,12 @@ pub struct TaskStatus {
 }
 
 impl TaskStatus {
-    /// Returns the current state of the task.
-    pub fn state(&self) -> TaskState {
-        self.place
-    }
-
     pub(crate) fn new(found: FoundTask, wait: Option<WaitReason>) -> TaskStatus {
-        let place = found.state();
+        let state = found.state();
         let FoundTask { id: task, worker, head, .. } = found;
         let setback = head.history.last_failure.map(|last| (last.cause, last.reason));
         let waits_for = WaitReason::obstacle(wait);
-        TaskStatus { task, place, attempt: head.attempt, worker, setback, waits_for }
+        TaskStatus { task, state, attempt: head.attempt, worker, setback, waits_for }
     }
 }
 

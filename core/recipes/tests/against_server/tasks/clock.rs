@@ -215,7 +215,7 @@ async fn reconnect_after_a_step_forward_keeps_the_time_limits() {
     setup.queue.result(&overdue).await.expect("an outcome");
     for (task, state) in [(waiting, TaskState::Waiting), (running, TaskState::Assigned)] {
         let status = setup.queue.status(&task).await.expect("status").expect("a task");
-        assert_eq!((status.state(), status.setback), (state, None));
+        assert_eq!((status.state, status.setback), (state, None));
     }
 }
 

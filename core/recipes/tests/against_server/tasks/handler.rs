@@ -139,7 +139,7 @@ async fn tasks_are_dispatched_by_function_name() {
     let assignment = crate::fixture::next_assignment(&other).await;
     assert_eq!((assignment.payload.as_ref(), assignment.name.as_str()), (&b"plain"[..], ""));
     let status = queue.status(&unknown).await.expect("send the query").expect("find the task");
-    assert_eq!(status.place, TaskState::Waiting);
+    assert_eq!(status.state, TaskState::Waiting);
     let abilities = ["paint()".to_owned()];
     let claim = queue.claim_able("painter", &abilities).await.expect("claim a task");
     assert_eq!((&claim.task, claim.name.as_str()), (&unknown, "paint"));

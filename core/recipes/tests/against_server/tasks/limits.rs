@@ -40,7 +40,7 @@ impl ServedQueue {
         assert_eq!(next_assignment(&self.worker).await.task, later);
         self.worker.complete(&later, Bytes::new()).await.expect("commit the result");
         let status = self.queue.status(task).await.expect("get the status").expect("find the task");
-        assert_eq!(status.place, TaskState::Waiting);
+        assert_eq!(status.state, TaskState::Waiting);
         assert!(status.waits_for.starts_with("the task waits for its limit"), "{status:?}");
     }
 }

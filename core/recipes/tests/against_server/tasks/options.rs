@@ -167,7 +167,7 @@ async fn claims_dead_letters_and_replays_keep_unknown_fields() {
     let replayed = queue.replay(&task).await.expect("replay");
     queue.cancel(&replayed, "").await.expect("cancel");
     let status = queue.status(&replayed).await.expect("read").expect("a status");
-    assert_eq!(status.state(), TaskState::Dead);
+    assert_eq!(status.state, TaskState::Dead);
     assert_eq!(header(&client, &format!("{root}/dead/{replayed}")).await["task"]["later"], later());
 }
 

@@ -23,14 +23,14 @@ async fn status_reports_every_task_state() {
     let queue = TaskQueue::new(fixture.client().await, &root);
     let options = TaskOptions::new().max_attempts(2).initial_backoff(Duration::from_millis(10));
     let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
-    let status = async |place, attempt, worker: &str, setback: Option<(Cause, &str)>| {
+    let status = async |state, attempt, worker: &str, setback: Option<(Cause, &str)>| {
         let task = task.clone();
         let worker = worker.to_owned();
         let setback = setback.map(|(cause, reason)| (cause, reason.to_owned()));
         let found = queue.status(&task).await.expect("get the status").expect("find the task");
         // `waits_for` depends on timing, because the task is briefly not due between two attempts.
         let waits_for = found.waits_for.clone();
-        let expected = TaskStatus { task, place, attempt, worker, setback, waits_for };
+        let expected = TaskStatus { task, state, attempt, worker, setback, waits_for };
         assert_eq!(found, expected);
     };
     status(TaskState::Waiting, 1, "", None).await;
@@ -52,7 +52,7 @@ async fn status_reports_every_task_state() {
         .await
         .expect("commit the result");
     let done = queue.status(&again).await.expect("get the status").expect("find the task");
-    assert_eq!((done.place, done.attempt, done.setback), (TaskState::Done, 1, None));
+    assert_eq!((done.state, done.attempt, done.setback), (TaskState::Done, 1, None));
     assert_eq!(queue.status(&task).await.expect("get the status"), None);
 }
 
@@ -72,14 +72,14 @@ async fn status_distinguishes_an_offer_from_a_running_task() {
         let WorkerEvent::Assigned(offer) = event else { continue };
         let offered = status().await;
         if worker.host().begin(&offer).await.is_ok() {
-            assert_eq!(offered.place, TaskState::Assigned);
+            assert_eq!(offered.state, TaskState::Assigned);
             assert!(offered.waits_for.contains("not started"), "{offered:?}");
             break;
         }
     }
     wait_for_start_record(&client, &root, "w").await;
     let running = status().await;
-    assert_eq!((running.place, running.waits_for.as_str()), (TaskState::Assigned, ""));
+    assert_eq!((running.state, running.waits_for.as_str()), (TaskState::Assigned, ""));
 }
 
 #[tokio::test]

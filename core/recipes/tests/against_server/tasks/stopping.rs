@@ -122,7 +122,7 @@ impl Stage {
     }
 
     async fn state(&self, task: &TaskId) -> Option<TaskState> {
-        self.queue.status(task).await.unwrap().map(|status| status.state())
+        self.queue.status(task).await.unwrap().map(|status| status.state)
     }
 
     async fn wait_until_released(&self, task: &TaskId) {
@@ -174,7 +174,7 @@ async fn retry_and_on_failure_wait_for_the_cancelled_handler() {
     assert!(stage.queue.retry(&running.task).await.unwrap());
     assert!(!stage.queue.retry(&running.task).await.unwrap());
     let status = stage.queue.status(&running.task).await.unwrap().unwrap();
-    assert_eq!(status.state(), TaskState::Waiting);
+    assert_eq!(status.state, TaskState::Waiting);
     assert!(status.waits_for.ends_with("cancelled handler to return on worker w"), "{status:?}");
     stage.expect_no_start().await;
 

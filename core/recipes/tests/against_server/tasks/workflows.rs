@@ -91,7 +91,7 @@ impl Flow {
 
     async fn waits_for(&self, task: &TaskId) -> String {
         let status = self.queue.status(task).await.expect("status").expect("the task exists");
-        assert_eq!(status.state(), TaskState::Waiting);
+        assert_eq!(status.state, TaskState::Waiting);
         status.waits_for
     }
 

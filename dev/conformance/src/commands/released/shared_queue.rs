@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
-use pinfold_recipes::{Overlap, Schedule, Schedules, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{Overlap, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue};
 use pinfold_server::embedded::Server;
 use tokio::runtime::Runtime;
 use xtask::build::node;
@@ -134,8 +134,8 @@ async fn share_queue(hosts: &str, programs: &[Programs; 2]) -> Result<()> {
         submitted: Vec::new(),
         pairs: BTreeSet::new(),
     };
-    let single = Schedule::every(200, "");
-    shared.schedules.add_with_overlap("single", &single, Overlap::Skip).await?;
+    let single = ScheduleDefinition::every("single", Duration::from_millis(200));
+    shared.schedules.add(&single.overlap(Overlap::Skip)).await?;
     for (version, program) in VERSIONS.into_iter().zip(programs) {
         // No worker runs the tasks of this schedule.
         let mut add = Command::new(&program.pinfold);
@@ -245,13 +245,14 @@ impl SharedQueue {
     async fn wait_for_schedules(&self) -> Result<()> {
         let before = self.schedules.list().await?;
         loop {
-            let after = self.schedules.list_with_overlap().await?;
+            let after = self.schedules.list().await?;
             let mut both = before.iter().zip(&after);
-            for (status, overlap) in &after {
-                let is_kept = status.name != "single" || *overlap == Overlap::Skip;
+            for status in &after {
+                let is_kept =
+                    status.name != "single" || status.schedule.get_overlap() == Overlap::Skip;
                 ensure!(is_kept, "a master has dropped the overlap policy of a schedule");
             }
-            if both.all(|(before, (after, _))| after.last_ms > before.last_ms) {
+            if both.all(|(before, after)| after.last_ms > before.last_ms) {
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;

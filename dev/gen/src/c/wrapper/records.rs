@@ -70,10 +70,7 @@ fn structure(out: &mut String, record: &RecordType) {
         let kinds: Vec<String> = accessor.kinds.iter().map(is_kind).collect();
         let kind = kind(record, field);
         let name = field.name;
-        let value = match kinds.join(" ||\n               ") {
-            any if any.is_empty() => name.to_owned(),
-            any => format!("{any} ? {name} : {kind}()"),
-        };
+        let value = format!("{} ? {name} : {kind}()", kinds.join(" ||\n               "));
         comment(out, "    ", &accessor.doc());
         let _ = writeln!(
             out,

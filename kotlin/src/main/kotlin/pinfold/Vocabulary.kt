@@ -1283,8 +1283,8 @@ internal fun taskResultOf(value: Value): TaskResult {
 public data class TaskStatus(
     /** The ID of the job. */
     public val task: String,
-    /** @suppress The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`. */
-    public val place: String,
+    /** The state of the job, one of `waiting`, `assigned`, `done` or `dead`. */
+    public val state: String,
     /**
      * The number of the next attempt for a waiting job, the current attempt for an assigned job, or
      * the last attempt for a finished job.
@@ -1308,10 +1308,7 @@ public data class TaskStatus(
      * assigned job, this is empty once the worker has started it.
      */
     public val waitsFor: String,
-) {
-    /** The state of the job, one of `waiting`, `assigned`, `done` or `dead`. */
-    public val state: String get() = place
-}
+)
 
 internal fun taskStatusOf(value: Value): TaskStatus {
     val fields = value.list

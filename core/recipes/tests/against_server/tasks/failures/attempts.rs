@@ -241,7 +241,7 @@ async fn revoked_handler_keeps_its_slot_until_it_returns() {
     let blocked = async {
         wait_for_capacity(&client, &root, "w", 0).await;
         let place =
-            async || queue.status(&tasks[1]).await.expect("query").map(|status| status.place);
+            async || queue.status(&tasks[1]).await.expect("query").map(|status| status.state);
         while place().await != Some(TaskState::Waiting) {}
     };
     tokio::select! {

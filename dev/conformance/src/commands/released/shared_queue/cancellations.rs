@@ -6,10 +6,8 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use pinfold_client::{Client, Options};
-use pinfold_recipes::{
-    AppHost, Assignment, Cause, HandlerOutcome, HostHandle, TaskId, TaskOptions, TaskQueue,
-    TaskState, WorkerEvent,
-};
+use pinfold_recipes::internal::{AppHost, HandlerOutcome, HostHandle};
+use pinfold_recipes::{Assignment, Cause, TaskId, TaskOptions, TaskQueue, TaskState, WorkerEvent};
 use xtask::build::release::Programs;
 
 use super::{POLL_INTERVAL, QueueProcess, VERSIONS};
@@ -108,7 +106,7 @@ impl Fleet<'_> {
     async fn wait_until_running(&self, task: &TaskId) -> Result<()> {
         loop {
             let status = self.queue.status(task).await?.context("the task is missing")?;
-            if status.state() == TaskState::Assigned && status.waits_for.is_empty() {
+            if status.state == TaskState::Assigned && status.waits_for.is_empty() {
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -117,7 +115,7 @@ impl Fleet<'_> {
 
     async fn wait_for_letter(&self, task: &TaskId) -> Result<()> {
         while !self.queue.dead_tasks(&[]).await?.contains(task) {
-            let state = self.queue.status(task).await?.map(|status| status.state());
+            let state = self.queue.status(task).await?.map(|status| status.state);
             ensure!(state == Some(TaskState::Dead), "the cancelled {task} is {state:?}");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
