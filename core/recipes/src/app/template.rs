@@ -3,7 +3,7 @@
 //! An SDK passes the options of a task once, as a JSON object with the names of the API table, and
 //! holds the resulting [`Template`]. A submit then passes only [`Calls`]. The SDK converts units,
 //! checks types, serialises arguments and calls the user's functions. Every other rule is here, and
-//! [`Dialect`] lists the rules in which the released SDKs differ.
+//! [`Dialect`] lists the rules in which the SDKs differ.
 
 mod calls;
 mod canonical;
@@ -264,7 +264,7 @@ impl Template {
         LOST_ON_FAILURE.into_iter().filter(move |option| is_lost(option.name))
     }
 
-    /// Warns once. An error would break the programs of releases that ignored these options.
+    /// Warns once of the options that the handler loses.
     fn warn_of_losses(&self, handler: &Template) {
         let (names, losses): (Vec<_>, Vec<_>) =
             handler.losses().map(|option| (option.name, option.description)).unzip();

@@ -10,8 +10,8 @@
 //!
 //! The child's guard gives the notice on a socket of its own, so that a native thread can serve it
 //! while the application is blocked. A process that wants the notice writes [`LISTENING`], and
-//! reads one byte. It answers that byte with [`LEFT`]. A child that takes no lock, or that belongs
-//! to an earlier release, writes nothing and is killed without delay.
+//! reads one byte. It answers that byte with [`LEFT`]. A child that takes no lock writes nothing
+//! and is killed without delay.
 
 use std::future::pending;
 use std::io::{Read, Write};

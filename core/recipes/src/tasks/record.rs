@@ -50,7 +50,7 @@ use crate::tasks::record::compact::CompactId;
 pub const DEFAULT_MAX_ATTEMPTS: u32 = 3;
 
 /// The limit on attempts that stands for no limit. At one attempt per second it lasts for 136
-/// years, so every release can treat it like any other limit.
+/// years, so it needs no special case.
 pub const UNLIMITED_ATTEMPTS: u32 = u32::MAX;
 
 /// The maximum length of an idempotence key or a limit key, in bytes.
@@ -76,9 +76,9 @@ pub(crate) type LimitKeys = [Option<String>; 2];
 
 /// The header of a waiting or assigned task.
 ///
-/// Fields with default values are omitted. This keeps the record of a simple task short, and keeps
-/// records from earlier releases readable. The three parts are stored as one flat object, which
-/// `fields` decodes.
+/// Fields with default values are omitted. This keeps the record of a simple task short, and lets a
+/// stored record lack a newer field. The three parts are stored as one flat object, which `fields`
+/// decodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct TaskHead {
     /// The number of the current attempt, or of the next one if the task is waiting. Starts at 1.
@@ -135,8 +135,7 @@ pub(crate) struct StoredOptions {
     pub(crate) timeouts: Timeouts,
     #[serde(skip_serializing_if = "Metadata::is_empty")]
     pub(crate) metadata: Metadata,
-    /// Whether the last attempt may share a supervised process with other tasks. A worker of an
-    /// earlier release gives it a process of its own, which is always safe.
+    /// Whether the last attempt may share a supervised process with other tasks.
     #[serde(rename = "share_last", skip_serializing_if = "is_default")]
     pub(crate) share_last_attempt: bool,
     /// For a task that `on_failure` has submitted, the type of the other task's exception.
@@ -146,8 +145,8 @@ pub(crate) struct StoredOptions {
     /// next task of its key, of its schedule, or of its function's limit.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) exclusive: bool,
-    /// Whether later submissions with the key depend on the exact time of the task's start.
-    /// Earlier releases omit the field, so its absence means `true` for a task with a key.
+    /// Whether later submissions with the key depend on the exact time of the task's start. A
+    /// stored record can lack the field, which means `true` for a task with a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) debounced: Option<bool>,
     /// The key by which tasks of one priority take turns.
@@ -305,7 +304,7 @@ impl TaskHead {
     }
 
     /// Returns `true` if the handler of this assignment may run at once, so that no master may
-    /// withdraw it. Earlier releases copy the flag into later attempts, where it means nothing.
+    /// withdraw it. A stored record can have the flag in a later attempt, where it means nothing.
     pub(crate) fn is_ordinary(&self) -> bool {
         let Scheduling { ordinary, offer, assignments, .. } = self.scheduling;
         ordinary && !offer && (assignments <= 1 || self.attempt == 1)
@@ -317,8 +316,8 @@ impl TaskHead {
         self.scheduling.offer || self.is_ordinary()
     }
 
-    /// Returns `true` if the outcome of this assignment waits to be stored. A master of an earlier
-    /// release copies `ended` into the task's next offer, where it means nothing.
+    /// Returns `true` if the outcome of this assignment waits to be stored. A stored offer can have
+    /// `ended` from its previous assignment, where it means nothing.
     pub(crate) fn has_ended(&self) -> bool {
         self.scheduling.ended && !self.scheduling.offer
     }
@@ -497,7 +496,8 @@ pub(crate) struct ResultHead {
     /// See [`StoredOptions::keep_result_ms`].
     #[serde(rename = "keep", default, skip_serializing_if = "is_default")]
     pub(crate) keep_result_ms: u64,
-    /// The name of the task's function. Empty if the task is unnamed or an earlier release ran it.
+    /// The name of the task's function. Empty if the task is unnamed or the stored result lacks
+    /// it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) name: String,
     /// The beginning of the payload. Only the result of a named task has it.
@@ -724,7 +724,7 @@ mod tests {
         );
         assert_eq!(head.options.timeouts, Timeouts::default());
         assert_eq!((head.options.backoff, &body[..]), (TaskBackoff::default(), &b"payload"[..]));
-        // A task with default options is still encoded as it was in earlier releases.
+        // A task with default options keeps its stored form.
         let plain = TaskHead { attempt: 1, id: "x".into(), ..TaskHead::default() };
         assert_eq!(&encode(&plain, b"")[..], b"{\"attempt\":1,\"id\":\"x\"}\n");
         let dead = Bytes::from_static(b"{\"attempt\":3,\"worker\":\"w\",\"reason\":\"r\"}\n");

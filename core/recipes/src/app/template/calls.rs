@@ -124,9 +124,9 @@ impl Template {
 
 /// Names the submits of one attempt, so that the next attempt finds their jobs.
 ///
-/// Each released SDK computes a name from its own form of the call, and an attempt may follow one
-/// of an earlier release. A receipt is therefore written under the SDK's own name, and is also
-/// looked for under the name that the other SDK would have given it.
+/// Each SDK computes a name from its own form of the call, stored receipts have both forms, and an
+/// attempt may follow one in the other language. A receipt is therefore written under the SDK's
+/// own name, and is also looked for under the name that the other SDK would have given it.
 #[derive(Debug)]
 pub struct SubmitOnce {
     own: CallReceipts,

@@ -1,7 +1,7 @@
 //! The form of a call that is equal in every attempt, whatever the order of its objects' keys.
 //!
-//! The names of stored receipts are digests of this text, so it must stay what the released SDKs
-//! wrote: `json.dumps(..., sort_keys=True)` in Python, and `JSON.stringify` of sorted objects in
+//! The names of stored receipts are digests of this text, so it must never change. It is what
+//! `json.dumps(..., sort_keys=True)` gives in Python, and `JSON.stringify` of sorted objects in
 //! Node. Strings are kept as UTF-16, because both languages allow lone surrogates.
 
 use std::fmt::Write as _;
@@ -103,7 +103,7 @@ fn quote(units: &[u16], language: Language) -> String {
 mod tests {
     use super::*;
 
-    /// The expected texts are the output of the released SDKs.
+    /// The expected texts are the output of `json.dumps` and `JSON.stringify`.
     #[test]
     fn text_is_that_of_the_released_sdks() {
         let call = "{\"args\":[\t {\"b\":[1.5,-0.0,{}],\"10\":\"\u{e9}\\n\x7f\\ud800\\u001f\",\

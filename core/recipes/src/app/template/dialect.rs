@@ -1,4 +1,4 @@
-//! The rules in which the released SDKs differ, and the way in which each spells its options.
+//! The rules in which the SDKs differ, and the way in which each spells its options.
 
 use std::ops::RangeInclusive;
 

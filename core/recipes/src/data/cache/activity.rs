@@ -18,7 +18,7 @@ pub(super) struct Activity {
     task: AtomicWaker,
 }
 
-// The released caches are unwind safe, which the cell inside `AtomicWaker` would otherwise undo.
+// The cell inside `AtomicWaker` would otherwise keep a cache out of `catch_unwind`.
 impl RefUnwindSafe for Activity {}
 
 impl Activity {

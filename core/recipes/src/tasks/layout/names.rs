@@ -18,7 +18,7 @@ pub(super) const FUNCTIONS: &str = "functions";
 pub(super) const ALIASES: &str = "aliases";
 pub(super) const RESTING: &str = "resting";
 pub(super) const KEEP_IDS: &str = "keep-ids";
-// Only the claiming clients of release 0.1.0 use these two.
+// No client uses these two, but stored queues can have them.
 const SCOUT: &str = "scout";
 const STANDBY: &str = "standby";
 

@@ -421,7 +421,7 @@ impl Graph {
         let Some(is_outdated) = self.in_flight.remove(&task) else { return };
         let now = Moment::from(now);
         let finding = match finding {
-            // A client of an earlier release deletes a task without recording that.
+            // A task can be deleted by hand, or by a client that may not record the deletion.
             Some(Finding::Expired) if self.observed.contains(task) => {
                 Some(Finding::Ended(Ending::Missing))
             }

@@ -281,7 +281,7 @@ impl StepRunner {
         dependents: &[CompactId],
         ending: Ending,
     ) -> Result<(), Error> {
-        // The submitter may be of an earlier release, or may lack the permission.
+        // The submitter may lack the permission.
         keep_ids(&self.client, &self.layout).await?;
         let consequence = match ending {
             Ending::Missing => Consequence::of_missing(input),

@@ -33,8 +33,8 @@ const LONG_LIMIT_MS: u64 = 10 * 60 * 1_000;
 pub(crate) const EXPIRY_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// How long the master waits beyond a task's limits if its worker enforces them itself. The worker
-/// needs this time to stop the handler before the next attempt can start. Only a supervisor of an
-/// earlier release then loses the task.
+/// needs this time to stop the handler before the next attempt can start. Only a worker that does
+/// not handle marks then loses the task.
 const SUPERVISOR_SLACK: Duration = Duration::from_secs(4);
 
 /// A worker's start record, and the czxids of its offers, which were read afterwards.

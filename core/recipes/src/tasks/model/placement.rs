@@ -96,7 +96,7 @@ fn weakest<T>(pool: &[(Objection, T)]) -> Objection {
 impl TaskHead {
     /// Returns the workers that should not receive the next attempt, least recent failure first.
     fn workers_to_avoid(&self) -> &[String] {
-        // Earlier releases only record the last worker.
+        // A stored record without `failed_on` names only the last worker.
         if self.history.failed_on.is_empty()
             && self.history.last_failure.is_some()
             && !self.scheduling.last_worker.is_empty()

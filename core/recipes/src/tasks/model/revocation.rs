@@ -1,9 +1,9 @@
 //! Keeps the retry of a cancelled task from starting beside its handler, if the assignment was
 //! deleted instead of [marked](crate::tasks::record::mark).
 //!
-//! That happens for the workers and masters of earlier releases, and for workers without an App.
-//! The retry waits until the worker has had time to report the handler, and then for as long as the
-//! worker's registration lists it.
+//! That happens for workers without an App, and if the servers refuse the mark. The retry waits
+//! until the worker has had time to report the handler, and then for as long as the worker's
+//! registration lists it.
 
 use crate::tasks::model::offers::REPORT_DELAY;
 use crate::tasks::model::options::millis;

@@ -181,7 +181,7 @@ pub(crate) async fn sample_results(
             bytes += data.len();
             count += 1;
             let Ok((head, _)) = decode::<ResultHead>(&data) else { continue };
-            // Results written by earlier releases have no timestamps.
+            // A stored result can lack the timestamps.
             if head.submitted_ms == 0 || head.started_ms == 0 || head.ended_ms == 0 {
                 continue;
             }

@@ -52,7 +52,7 @@ impl Epoch {
 enum RowState {
     Held,
     Released,
-    /// A relay of an earlier release has written the receipt.
+    /// The stored receipt does not say whether its row has been deleted.
     Unknown,
 }
 

@@ -1,8 +1,8 @@
 //! The type of the exception that caused a failure.
 //!
 //! A record stores the name of the exception's class, or an empty string if there was no exception.
-//! It has no type if its writer did not know: that is an earlier release, or a handler that reports
-//! only a reason. Only then is the type taken from the reason.
+//! It has no type if it was stored without one, or if its handler reports only a reason. Only then
+//! is the type taken from the reason.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,8 +13,8 @@ const MAX_ERROR_TYPE: usize = 255;
 
 /// The type of the failure in [`History::last_failure`].
 ///
-/// An earlier release keeps this field when it replaces that failure, so the field identifies the
-/// failure that it describes. The attempt number would not do, because a replay resets it.
+/// In a stored record, this field can outlive that failure, so it identifies the failure that it
+/// describes. The attempt number would not do, because a replay resets it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LastErrorType {
     name: String,
@@ -142,7 +142,7 @@ mod tests {
             let history = History::default().with_failure(last, Some(name.to_owned()));
             let head = json!(TaskHead { history, ..TaskHead::default() });
             assert_eq!(read::<TaskHead>(&head).history.error_type(), name);
-            // An earlier release replaces `last`, and keeps the fields that it does not know.
+            // A stored record can have a newer `last` beside an older type.
             for (field, value, parsed) in [
                 ("reason", "KeyError: 'a'", "KeyError"),
                 ("trace", "line 2", "Foo"),

@@ -1,7 +1,7 @@
 //! The mark with which a cancellation asks a worker to end an assignment.
 //!
-//! The mark is a field of the assignment's header. Two further changes to that header protect it
-//! from earlier releases, which keep the field but do not know it:
+//! The mark is a field of the assignment's header. Its stored form includes two further changes to
+//! that header:
 //!
 //! - The attempt becomes the last one and counts as started, so a master that reclaims the task
 //!   creates a dead letter instead of running it again.

@@ -1,8 +1,7 @@
 //! The codec of the `needs` field, which stores a task's function, abilities, limit and links.
 //!
-//! A worker only receives a task if it advertises every entry of that list. Later features are
-//! therefore stored as entries too, so that programs of earlier releases, which keep the list when
-//! they rewrite a record, leave such a task waiting instead of ignoring the feature:
+//! A worker only receives a task if it advertises every entry of that list. The function, the limit
+//! and the links have no other stored form than these entries:
 //!
 //! ```text
 //! resize()         the function, which a worker that has it advertises as an ability

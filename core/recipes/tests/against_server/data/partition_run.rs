@@ -208,7 +208,7 @@ async fn division_is_even_only_while_all_members_ask_for_it() {
     }
     wait_for_shares(&members, &[2, 2, 2]).await;
 
-    // This is the record of a member of 0.1.5.
+    // This is the record of a plain group member.
     let group = Group::new(client.clone(), &format!("{path}/members"));
     let earlier = group.join("earlier", Bytes::new(), 0).await.unwrap();
     wait_for_shares(&members, &[1, 1, 4]).await;

@@ -72,7 +72,7 @@ async fn item_whose_claim_was_deleted_passes_on_once_its_holder_knows() {
     assert!(!lost.is_held() && direct.multi(vec![lost.check()]).await.is_err());
 }
 
-/// Earlier releases and kazoo create only the claim.
+/// kazoo creates only the claim.
 #[tokio::test]
 async fn claims_with_and_without_a_fence_exclude_each_other() {
     let fixture = Fixture::start();

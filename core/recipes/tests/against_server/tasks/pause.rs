@@ -190,7 +190,7 @@ async fn metrics_report_depth_age_and_latency() {
     }
     for n in 0..2 {
         let claim = queue.claim("w").await.expect("claim a task");
-        // Simulate a result from an earlier release, which has no timestamps.
+        // Simulate a stored result without timestamps.
         let plain = format!("{{\"attempt\":1,\"worker\":\"w\"}}\n{n}");
         claim.complete(Bytes::from_static(b"r")).await.expect("commit the result");
         if n == 1 {

@@ -46,8 +46,7 @@ pub enum Query {
     MarkWithView,
     /// Labels the table by turning this row, which has been submitted, into one that no App owns.
     MarkWithRow(String),
-    /// Labels the table like [`Query::MarkWithView`], but on MySQL with an empty table. The
-    /// packages of release 0.1.9 and earlier reject it.
+    /// Labels the table like [`Query::MarkWithView`], but on MySQL with an empty table.
     Mark,
 }
 

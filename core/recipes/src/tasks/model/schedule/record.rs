@@ -16,9 +16,8 @@ use crate::tasks::record::{TaskHead, UnknownFields, is_default};
 
 /// The flag of a schedule with [`Overlap::Skip`].
 ///
-/// Flags are stored in the submission ID of the task template, separated by spaces. They have no
-/// field of their own, because an early master of 0.1.0 drops unknown fields each time it
-/// submits a task. It keeps the template's ID, and replaces the ID in every task.
+/// Flags are stored in the submission ID of the task template, separated by spaces. Stored
+/// schedules have no other field for them. The master replaces the ID in every task.
 const SKIP_OVERLAP: &str = "skip-overlap";
 
 /// The flag of a schedule that [`crate::Schedules::declare_definitions`] manages.

@@ -120,8 +120,8 @@ pub(crate) async fn expire(
 /// Removes the oldest receipts ahead of their time.
 #[derive(Debug, Default)]
 pub struct Trimmer {
-    /// The number of receipts in each folder that only relays of an earlier release have written.
-    /// They can only expire, and after an upgrade there can be millions, so each is read once.
+    /// The number of receipts in each folder whose receipts are all in an unknown state. They can
+    /// only expire, and after an upgrade there can be millions, so each is read once.
     unknown: HashMap<String, u64>,
 }
 
@@ -154,8 +154,8 @@ impl Trimmer {
 
         for period in list(client, &layout.row_receipts()).await? {
             for folder in list(client, &period).await? {
-                // The receipts of an earlier release are never trimmed, so a folder that has no
-                // others is not read again.
+                // Receipts in an unknown state are never trimmed, so a folder that has no others
+                // is not read again.
                 if let Some(&count) = known.get(&folder) {
                     excess = excess.saturating_sub(count + 1);
                     self.unknown.insert(folder, count);

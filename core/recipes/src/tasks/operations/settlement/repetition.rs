@@ -55,7 +55,8 @@ impl HeldTask {
     }
 
     fn is_worth_repeating(&self, settlement: &Settlement, error: &Error) -> bool {
-        // Released programs rely on `NO_AUTH` for the result of an unnamed task, and fail the task.
+        // `Worker::complete` promises `NO_AUTH` for an unnamed task, whose caller can then fail
+        // it.
         let reports_denial = matches!(settlement, Settlement::Done(_))
             && self.head.options.needs.function().is_empty();
         error.is(QuotaExceeded) || (error.is(NoAuth) && !reports_denial)

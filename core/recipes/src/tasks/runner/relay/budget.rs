@@ -31,8 +31,8 @@ const COUNTS_PER_BUDGET: u64 = 16;
 /// The time between two counts while rows are refused for lack of room.
 const REFUSAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The age below which no shortage removes a receipt. Relays of release 0.1.2 do not check the
-/// epoch, so only the receipt keeps one that has stalled from submitting its row again.
+/// The age below which no shortage removes a receipt. A caller that submits rows directly does not
+/// check the epoch, so only the receipt keeps one that has stalled from submitting its row again.
 const PROTECTED_AGE: Duration = Duration::from_secs(5);
 /// The number of the newest receipts and folders that no shortage removes, however long it lasts.
 /// They must leave room for jobs even in a quota of 100 znodes.
@@ -46,8 +46,8 @@ pub(super) struct Budget {
     added: AtomicU64,
     /// The smallest row that has been refused for lack of room since then.
     refused: Mutex<Option<Row>>,
-    /// Whether the relay has made a pass over its table. The receipts of earlier releases are not
-    /// held, so their rows must be deleted before they expire.
+    /// Whether the relay has made a pass over its table. Stored receipts in an unknown state are
+    /// not held, so their rows must be deleted before they expire.
     is_caught_up: AtomicBool,
 }
 

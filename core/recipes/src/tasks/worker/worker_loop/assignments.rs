@@ -377,8 +377,7 @@ impl<'a> PendingReads<'a> {
 
     /// Declines a task because the worker has no function to run it.
     ///
-    /// This can happen with a master from a release that does not support named tasks. Such a
-    /// master assigns unnamed tasks to any worker.
+    /// This happens if the master has chosen an earlier worker with the same ID.
     fn decline(&mut self, held_task: HeldTask) {
         let client = self.worker.client.clone();
         self.fetches.push_back(Box::pin(async move {
