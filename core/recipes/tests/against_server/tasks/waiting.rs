@@ -14,7 +14,7 @@ async fn result_and_progress_continue_in_a_new_session() {
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
     let direct = TaskQueue::new(fixture.client().await, &root);
-    let task = direct.submit(Bytes::new(), TaskOptions::new()).await.expect("submit");
+    let task = direct.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let client = connect_with_short_session(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let mut progress = queue.progress(&task);
