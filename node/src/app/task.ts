@@ -56,7 +56,7 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    *
    * In a transaction of better-sqlite3, it inserts the row during the call, and throws any error.
    *
-   * A missing table causes INVALID_STATE.
+   * A pool of node-postgres causes INVALID_ARGUMENT, and a missing table causes INVALID_STATE.
    */
   submitIn(client: SqlClient, ...args: Args): Promise<void>;
   /**

@@ -36,6 +36,17 @@ test("invalid arguments and options are rejected before any statement", async ()
   await assert.rejects(aborted.submitIn(unused, 1), failing("CANCELLED"));
 });
 
+test("submitIn rejects a pool, also in the test modes", async () => {
+  const { app, sent, send } = shop();
+  const pool = { ...unused, idleCount: 0 };
+  const error = failing("INVALID_ARGUMENT", { message: /pool\.connect\(\)/ });
+  const check = () => assert.rejects(send.submitIn(pool, 1), error);
+  await check();
+  await withRecording(app, check)();
+  await withEager(app, check)();
+  assert.deepEqual(sent, []);
+});
+
 test("an outbox must be declared, with a valid table and dialect", async () => {
   const app = new App("/shop");
   const missing = failing("INVALID_STATE", { message: /call app\.outbox/ });

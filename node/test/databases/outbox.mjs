@@ -259,14 +259,12 @@ describe("any database", () => {
     assert.equal((await outbox.stats()).rows, 0);
   });
 
-  test("a pool commits the row at once, with one warning", async (t) => {
-    const { outbox, database, client, send } = await open(t);
-    const warn = t.mock.method(process, "emitWarning", () => {});
-    await send.submitIn(client, 1);
-    assert.equal(warn.mock.callCount(), 0);
-    for (const value of [2, 3]) await send.submitIn(database, value);
-    assert.deepEqual([warn.mock.callCount(), (await outbox.stats()).rows], [1, 3]);
-    assert.match(warn.mock.calls[0].arguments[0], /pool\.connect\(\)/);
+  test("a pool is rejected, but its client is not", async (t) => {
+    const { outbox, database, send } = await open(t);
+    await assert.rejects(send.submitIn(database, 1), failing("INVALID_ARGUMENT"));
+    const client = await database.connect();
+    await send.submitIn(client, 2).finally(() => client.release());
+    assert.equal((await outbox.stats()).rows, 1);
   });
 
   test("rows that exceed a quota wait, and smaller ones pass them", async (t) => {

@@ -75,7 +75,6 @@ export class Outboxes {
   readonly all: Database[] = [];
   readonly #root: string;
   readonly #maxRequest: number | undefined;
-  #hasWarnedOfPool = false;
 
   constructor(root: string, maxRequest: number | undefined) {
     this.#root = root;
@@ -118,21 +117,18 @@ export class Outboxes {
     };
   }
 
-  /**
-   * Checks a call of `submitIn`, also in a test mode. A pool only causes a warning, because its row
-   * may be meant to commit by itself.
-   */
+  /** Checks a call of `submitIn`, also in a test mode. */
   check(client: SqlClient): void {
     if (this.all.length === 0) {
       const message = `the App ${this.#root} has no outbox; call app.outbox(database) first`;
       throw new PinfoldError("INVALID_STATE", message);
     }
-    if (this.#hasWarnedOfPool || !isPool(client)) return;
-    this.#hasWarnedOfPool = true;
-    const message =
-      "submitIn was given a pool, so the job commits at once, even if your transaction rolls " +
-      "back; pass the client from pool.connect() that runs the transaction";
-    process.emitWarning(message, "PinfoldWarning");
+    if (isPool(client)) {
+      throw argument.invalid(
+        "submitIn cannot use a pool, because the job would commit even if your transaction rolls " +
+          "back; pass the client from pool.connect() that runs the transaction",
+      );
+    }
   }
 
   /**
