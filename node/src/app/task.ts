@@ -47,7 +47,7 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    * Creates one job for each list of arguments, as one batch. After an error, no job has been
    * stored, unless its `outcome` is `maybe_applied`.
    *
-   * If different calls have one key, this submits the first and emits a `PinfoldWarning`.
+   * Rejects with INVALID_ARGUMENT if different calls have one key, unless `replace` is set.
    */
   submitMany(calls: readonly Readonly<Args>[]): Promise<Job<Result>[]>;
   /**
@@ -182,8 +182,7 @@ export function submitter<Args extends unknown[], Result>(
       };
       return storeOnce(connection, take, (receipts) => send({ template, calls, receipts, isMany }));
     });
-    const mayWarn = isMany || defaults.onFailure;
-    return mayWarn ? submitted.finally(() => emitWarnings(template.app)) : submitted;
+    return defaults.onFailure ? submitted.finally(() => emitWarnings(template.app)) : submitted;
   };
   const submit = async (...args: Args): Promise<Job<Result>> =>
     (await submitAll([args], false))[0] as Job<Result>;

@@ -39,8 +39,9 @@ test(
         outcome: "not_applied",
       });
       await assert.rejects(send.submitMany([[1], ["x".repeat(1e6)]]), failing("INVALID_ARGUMENT"));
+      await assert.rejects(send.submitMany([[1, "a"], [2], [1, "b"]]), failing("INVALID_ARGUMENT"));
       assert.equal((await app.counts()).waiting, 0);
-      const [first, other, repeated] = await send.submitMany([[1, "a"], [2], [1, "b"]]);
+      const [first, other, repeated] = await send.submitMany([[1, "a"], [2], [1, "a"]]);
       assert.deepEqual([repeated.id === first.id, other.id === first.id], [true, false]);
       assert.deepEqual((await first.info()).args, [1, "a"]);
       assert.deepEqual(await send.submitMany([]), []);

@@ -99,7 +99,7 @@ async fn submit(queue: &TaskQueue) -> Result<TaskId, Error> {
 /// Submits a task with a key on behalf of the running task `parent`.
 async fn submit_once(queue: &TaskQueue, parent: &TaskId) -> Result<Vec<TaskId>, Error> {
     let name = CallReceipts::new(parent.clone()).take("", "", b"", "", &[]);
-    JobBatch::new(vec![(Bytes::new(), keyed())], true)?.with_receipts(&[name])?.submit(queue).await
+    JobBatch::new(vec![(Bytes::new(), keyed())])?.with_receipts(&[name])?.submit(queue).await
 }
 
 /// Waits for the result of a task that was never submitted.

@@ -12,7 +12,6 @@ use super::dialect::Language;
 use crate::base::session::invalid_argument;
 use crate::tasks::handles::batch::JobBatch;
 use crate::tasks::model::options::TaskOptions;
-use crate::tasks::operations::submission::check_distinct_keys;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::call_receipt::CallReceipts;
 
@@ -70,29 +69,15 @@ impl Template {
     ///
     /// # Errors
     /// Returns the errors of [`Template::jobs`]. Also returns `INVALID_ARGUMENT` if different calls
-    /// have one key, unless the SDK keeps the first of them.
+    /// have one key. Python rejects a constant key for any batch.
     pub fn batch(&self, calls: &Calls) -> Result<JobBatch, Error> {
         let dialect = self.0.dialect;
-        let task = || self.0.dialect.task(&self.0.name);
         let has_constant_key = self.0.given.is_set("key") && !self.0.given.is_function("key");
-        if calls.is_many && has_constant_key && !dialect.keeps_first {
+        if calls.is_many && has_constant_key && dialect.language == Language::Python {
             let problem = "submit_many needs a function as key, not a string";
-            return Err(invalid_argument(format!("{}: {problem}", task())));
+            return Err(invalid_argument(format!("{}: {problem}", dialect.task(&self.0.name))));
         }
-        let jobs = self.jobs(calls)?;
-        if dialect.keeps_first
-            && !self.0.given.is_set("replace")
-            && let Err(error) = check_distinct_keys(&jobs)
-        {
-            let method = dialect.option("submit_many");
-            let problem = error.message();
-            let warning = format!(
-                "{}: {method} discards all but the first call with a key: {problem}",
-                task()
-            );
-            self.app()?.state().warnings.push(warning);
-        }
-        let batch = JobBatch::new(jobs, dialect.keeps_first)?;
+        let batch = JobBatch::new(self.jobs(calls)?)?;
         if calls.receipts.is_empty() {
             return Ok(batch);
         }

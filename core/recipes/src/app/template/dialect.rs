@@ -12,8 +12,6 @@ pub struct Dialect {
     /// Whether an App's retention of 0 means forever. A task's `keep_result` of 0 is then rejected
     /// as ambiguous. Otherwise, the first is rejected and the second means "not at all".
     pub(super) zero_keeps_forever: bool,
-    /// Whether a batch may have different calls with one key, and discards all but the first.
-    pub(super) keeps_first: bool,
     /// The language. It also decides the text from which the names of receipts are computed.
     pub(super) language: Language,
 }
@@ -41,7 +39,6 @@ impl Dialect {
             "priority",
         ],
         zero_keeps_forever: false,
-        keeps_first: false,
         language: Language::Python,
     };
 
@@ -50,7 +47,6 @@ impl Dialect {
         counts: 0..=u32::MAX as i64,
         checked_early: &["backoff_jitter", "keep_result_ms", "key_until", "start_to_close_ms"],
         zero_keeps_forever: true,
-        keeps_first: true,
         language: Language::Node,
     };
 

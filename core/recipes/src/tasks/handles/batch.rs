@@ -35,13 +35,12 @@ impl JobBatch {
     /// it sets [`TaskOptions::replace`], and otherwise the first.
     ///
     /// # Errors
-    /// Returns `INVALID_ARGUMENT` if that would drop a different payload without `replace`, unless
-    /// `keeps_first` allows it.
-    pub fn new(calls: Vec<(Bytes, TaskOptions)>, keeps_first: bool) -> Result<JobBatch, Error> {
-        if !keeps_first && !calls.iter().any(|(_, options)| options.replace) {
+    /// Returns `INVALID_ARGUMENT` if that would drop different arguments without `replace`.
+    pub fn new(calls: Vec<(Bytes, TaskOptions)>) -> Result<JobBatch, Error> {
+        if !calls.iter().any(|(_, options)| options.replace) {
             check_distinct_keys(&calls)?;
         }
-        let mut tasks = Vec::with_capacity(calls.len());
+        let mut tasks: Vec<(Bytes, TaskOptions)> = Vec::with_capacity(calls.len());
         let mut order = CallOrder::default();
         let mut task_of_key = HashMap::new();
         for (call, (payload, options)) in calls.into_iter().enumerate() {
@@ -55,6 +54,14 @@ impl JobBatch {
             } else if options.replace {
                 tasks[task] = (payload, options);
                 order.call_of_task[task] = call;
+            } else if !options.has_same_inputs(&tasks[task].1) {
+                // The payloads are equal, because every input has the same placeholder.
+                return Err(invalid_argument(format!(
+                    "calls {} and {} take the outputs of different jobs, but have the same key; \
+                     give each job its own key",
+                    order.call_of_task[task] + 1,
+                    call + 1
+                )));
             }
         }
         Ok(JobBatch { tasks, order, foreign_receipts: Vec::new() })

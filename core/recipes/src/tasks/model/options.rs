@@ -536,6 +536,11 @@ impl TaskOptions {
         }
     }
 
+    /// Returns `true` if both options fill the same placeholders from the same tasks.
+    pub(crate) fn has_same_inputs(&self, other: &TaskOptions) -> bool {
+        self.inputs == other.inputs && self.outcomes == other.outcomes
+    }
+
     fn has_inputs(&self) -> bool {
         !self.after.is_empty() || !self.inputs.is_empty() || !self.outcomes.is_empty()
     }

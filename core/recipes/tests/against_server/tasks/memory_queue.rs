@@ -29,7 +29,8 @@ struct Submit {
     options: TaskOptions,
     /// The key of each call in the batch. Without keys, there is one call.
     keys: Vec<&'static str>,
-    keeps_first: bool,
+    /// Whether all calls have the same payload.
+    are_identical: bool,
     outputs: Vec<Job>,
     /// Whether the job also accepts the failures of `outputs`.
     are_outcomes: bool,
@@ -111,14 +112,17 @@ impl Ids {
             if submit.are_outcomes { options.outcomes(inputs) } else { options.inputs(inputs) };
         let options = options.after(submit.after.iter().map(id)).initial_backoff(Duration::ZERO);
         let nulls = ",null".repeat(submit.outputs.len());
-        let payload = |call| Bytes::from(format!("[\"{number}.{call}\"{nulls}]"));
+        let payload = |call| {
+            let call = if submit.are_identical { 0 } else { call };
+            Bytes::from(format!("[\"{number}.{call}\"{nulls}]"))
+        };
         let keyed = submit.keys.iter().enumerate();
         let mut calls: Vec<_> =
             keyed.map(|(call, key)| (payload(call), options.clone().key(*key))).collect();
         if submit.keys.is_empty() {
             calls.push((payload(0), options));
         }
-        JobBatch::new(calls, submit.keeps_first)
+        JobBatch::new(calls)
     }
 
     fn outcome(&self, ending: Ending, number: usize) -> HandlerOutcome {
@@ -383,7 +387,7 @@ impl Queues {
     }
 
     fn random_submit(&self, random: &mut fastrand::Rng, input: Option<Job>) -> Submit {
-        let mut submit = Submit { keeps_first: random.bool(), ..Submit::default() };
+        let mut submit = Submit { are_identical: random.bool(), ..Submit::default() };
         let mut options = TaskOptions::new().max_attempts(random.u32(1..3));
         if random.bool() {
             // The real queue creates the tasks with unused keys first, so one batch has one key.
@@ -512,8 +516,8 @@ async fn purges_and_bulk_retries_affect_dependents_alike() {
 
 #[tokio::test]
 async fn batches_are_merged_and_rejected_alike() {
-    let keyed = |options, keys: &[_], keeps_first| {
-        submit(Submit { options, keys: keys.to_vec(), keeps_first, ..Submit::default() })
+    let keyed = |options, keys: &[_], are_identical| {
+        submit(Submit { options, keys: keys.to_vec(), are_identical, ..Submit::default() })
     };
     let replace = || TaskOptions::new().replace(true);
     let jobs = run([

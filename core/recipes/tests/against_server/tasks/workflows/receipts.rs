@@ -23,7 +23,7 @@ impl Flow {
             .map(|payload| receipts.take("", "", payload.as_bytes(), "", &[]))
             .collect();
         let calls = payloads.iter().map(|payload| ((*payload).into(), options.clone())).collect();
-        JobBatch::new(calls, true)?.with_receipts(&names)?.submit(&self.queue).await
+        JobBatch::new(calls)?.with_receipts(&names)?.submit(&self.queue).await
     }
 }
 

@@ -155,7 +155,7 @@ async fn fan_out(user: &User, parent: &TaskId) -> Result<TaskId, Error> {
         names.push(receipts.take("", &key, &payload, "", &[]));
         calls.push((payload, if key.is_empty() { options } else { options.key(key) }));
     }
-    let batch = JobBatch::new(calls, true)?.with_receipts(&names)?;
+    let batch = JobBatch::new(calls)?.with_receipts(&names)?;
     Ok(batch.submit(&user.job_queue()).await?.remove(1))
 }
 
