@@ -79,12 +79,13 @@ def schedule() -> object:
 
 
 def main() -> None:
-    # The first and the last example change the App, so each starts its own worker.
+    # Two examples change the App, so each starts its own worker. A schedule is declared first.
+    names = schedule()
     print(f"define: {define()}")
     with app.worker():
         for row in (call, later, many, state, failure, cancel):
             print(f"{row.__name__}: {row()}")
-    print(f"schedule: {schedule()}")
+    print(f"schedule: {names}")
 
 
 if __name__ == "__main__":

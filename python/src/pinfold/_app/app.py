@@ -132,6 +132,8 @@ class App(Scheduling):
         expectation = self._retention.expectation(root)
         self._connection = Connection(root, hosts, client_options, expectation)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
+        # Whether a job has been submitted, or a worker has read the schedules.
+        self._is_in_use = False
         self._hooks = Hooks()
         self._outboxes: list[Outbox] = []
         # Functions that define further tasks. Only a process that runs a worker calls them.
@@ -365,7 +367,8 @@ class App(Scheduling):
             del self._loaders[0]
 
     def _describe_schedules(self) -> str:
-        """Returns the schedules as JSON. By now, every ``on_failure`` task is defined."""
+        """Returns the schedules as JSON, for a worker. Every ``on_failure`` task is defined."""
+        self._is_in_use = True
         schedules = self._templates.schedules()
         self._emit_warnings()
         return schedules

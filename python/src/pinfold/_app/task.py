@@ -216,6 +216,7 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         The caller unwinds ``submission`` once the job has been stored or refused.
         """
         prepared = self._prepare(args, kwargs, self._functions)
+        self._app._is_in_use = True
         if not (hooks := self._app._hooks).on_submit:
             self._check_metadata()
             return prepared
@@ -329,6 +330,8 @@ class DefinedTask(RemoteTask[P, R]):
     ) -> None:
         super().__init__(app, name, function, options, aliases)
         self._retry_on = to_predicate(f"task {name}: retry_on", self._options.get("retry_on"))
+        # A module that is imported late can still declare schedules beside its own tasks.
+        self._is_defined_late = app._is_in_use
         functools.update_wrapper(self, function, updated=())  # type: ignore[arg-type]
 
     def __reduce__(self) -> str:
@@ -353,6 +356,10 @@ class DefinedTask(RemoteTask[P, R]):
         A worker stores the schedule when it starts, and removes schedules of its tasks that are no
         longer declared. Each due time submits one job, however many workers run.
 
+        Call this method where the task is defined. Once the application has submitted a job or
+        started a worker, it raises :class:`RuntimeError` for a task that was defined before that.
+        A running program stores a schedule with :meth:`App.add_schedule`.
+
         :param name: The name of the schedule. The default is the task's name.
         :param cron: A cron expression with five fields, or a shortcut such as ``@daily``.
         :param zone: The time zone of ``cron``, as a name or a ``ZoneInfo``. The default is UTC.
@@ -362,6 +369,12 @@ class DefinedTask(RemoteTask[P, R]):
         :param missed: The policy for due times at which no worker process was running.
         :param skip_overlap: Whether to skip a due time while the previous job is unfinished.
         """
+        if self._app._is_in_use and not self._is_defined_late:
+            raise RuntimeError(
+                f"task {self.name}: schedule() only declares a schedule for workers that have yet "
+                "to start, but the App has already submitted a job or started a worker; call it "
+                "where the task is defined, or store the schedule now with app.add_schedule"
+            )
         name = name or self.name
         options = ScheduleOptions(
             cron=cron,
