@@ -3,6 +3,7 @@
 
 #include "expect.hpp"
 #include <thread>
+#include <type_traits>
 
 static void test_locks(pinfold::Client& client, pinfold::Client& other) {
     {
@@ -73,6 +74,23 @@ static void test_task_handlers(pinfold::Client& client, pinfold::Client& other) 
     EXPECT(!queue.status("t-0000099999") && queue.status(good)->state == "done");
     EXPECT(queue.counts().done == 1 && queue.counts().master == "m");
     EXPECT_ERROR(PINFOLD_ERR_INVALID_ARGUMENT, "listener", client.worker("/app", "w", {}));
+}
+
+// Checks that a worker's report compiles with a token after the given arguments, and only with one.
+#define EXPECT_NEEDS_TOKEN(method, ...)                                                       \
+    do {                                                                                      \
+        const auto report = [](const auto& worker, auto... token)                             \
+            -> decltype(worker.method(__VA_ARGS__, token...)) {};                             \
+        static_assert(std::is_invocable_v<decltype(report), pinfold::Worker, std::int64_t>);  \
+        static_assert(!std::is_invocable_v<decltype(report), pinfold::Worker>);               \
+    } while (false)
+
+static void test_reports_need_a_token() {
+    EXPECT_NEEDS_TOKEN(complete, "t-1", "result");
+    EXPECT_NEEDS_TOKEN(fail, "t-1", "reason");
+    EXPECT_NEEDS_TOKEN(retry, "t-1", 1s, "reason", "trace");
+    EXPECT_NEEDS_TOKEN(release, "t-1");
+    EXPECT_NEEDS_TOKEN(progress, "t-1", "half");
 }
 
 static void test_unsettled_claims(pinfold::Client& client) {
@@ -211,6 +229,7 @@ int main() {
     test_locks(client, other);
     test_data_recipes(client, other);
     test_task_handlers(client, other);
+    test_reports_need_a_token();
     test_unsettled_claims(client);
     test_worker_waits_for_its_handler(client);
     test_destroyed_worker_finishes_its_task_and_starts_no_other(client);

@@ -467,7 +467,14 @@ struct Signature {
 struct Declared {
     text: String,
     doc: String,
-    has_default: bool,
+    default: Option<String>,
+}
+
+impl Declared {
+    fn declaration(&self) -> String {
+        let text = &self.text;
+        self.default.as_ref().map_or(text.clone(), |value| format!("{text} = {value}"))
+    }
 }
 
 impl Signature {
@@ -489,6 +496,10 @@ impl Signature {
         let (own, set) = recipes::split(recipes::arguments(operation));
         for arg in own.iter().skip(usize::from(target != Target::Client)) {
             signature.add_argument(arg);
+            // A late report without its token would end the job's next attempt.
+            if arg.name == "token" {
+                signature.remove_defaults();
+            }
         }
         if operation.name == "create" {
             // The C function takes the TTL before the ACL.
@@ -522,7 +533,7 @@ impl Signature {
         }
         // `remove_when_empty` follows the listener, so that a caller can pass only the listener.
         let is_last = |parameter: &Declared| parameter.text.starts_with("bool remove_when_empty");
-        signature.parameters.sort_by_key(|parameter| (parameter.has_default, is_last(parameter)));
+        signature.parameters.sort_by_key(|it| (it.default.is_some(), is_last(it)));
         signature
     }
 
@@ -555,9 +566,15 @@ impl Signature {
     }
 
     fn add(&mut self, declared: String, default: Option<&str>, name: &str, doc: &str) {
-        let text = default.map_or(declared.clone(), |value| format!("{declared} = {value}"));
         let doc = format!("- `{name}`: {doc}");
-        self.parameters.push(Declared { text, doc, has_default: default.is_some() });
+        self.parameters.push(Declared { text: declared, doc, default: default.map(str::to_owned) });
+    }
+
+    /// Makes all parameters so far required, so that they keep their order.
+    fn remove_defaults(&mut self) {
+        for parameter in &mut self.parameters {
+            parameter.default = None;
+        }
     }
 
     fn write(&self, out: &mut String, name: &str) {
@@ -567,8 +584,7 @@ impl Signature {
         } else {
             (result_type.clone(), "invoke")
         };
-        let parameters: Vec<String> =
-            self.parameters.iter().map(|parameter| parameter.text.clone()).collect();
+        let parameters: Vec<String> = self.parameters.iter().map(Declared::declaration).collect();
         out.push_str(&list(
             &format!("    Answer<{return_type}> {name}("),
             &parameters,
