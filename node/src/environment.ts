@@ -13,9 +13,22 @@ const SECURITY_OPTION = /^(auth|defaultAcl|sasl|tls)/;
 
 let findTestServer: () => TestServer | undefined = () => undefined;
 
-/** @internal Makes `Client.fromEnv` connect to the server that `find` returns, if there is one. */
+/** @internal Redirects `Client.fromEnv` and Apps without hosts to the server from `find`. */
 export function redirectClients(find: () => TestServer | undefined): void {
   findTestServer = find;
+}
+
+/** @internal Returns the server of the caller's test, if a test is running. */
+export function currentTestServer(): TestServer | undefined {
+  return findTestServer();
+}
+
+/** @internal Returns the options for a test's server, with those of `given` that suit it. */
+export function optionsFor(server: TestServer, given: ClientOptions): ClientOptions {
+  const kept = Object.entries(given).filter(
+    ([name, value]) => value !== undefined && !SECURITY_OPTION.test(name),
+  );
+  return { ...server.client, ...Object.fromEntries(kept) };
 }
 
 /** @internal Returns the hosts and options for `fromEnv`, and the variables that complete them. */
@@ -25,10 +38,5 @@ export function resolveOptions(
 ): [hosts: string, options: ClientOptions, env: object | null] {
   const options = { ...given, renewSession: given.renewSession ?? true };
   const server = findTestServer();
-  if (!server) return [hosts, options, process.env];
-
-  const kept = Object.entries(options).filter(
-    ([name, value]) => value !== undefined && !SECURITY_OPTION.test(name),
-  );
-  return [server.hosts, { ...server.client, ...Object.fromEntries(kept) }, null];
+  return server ? [server.hosts, optionsFor(server, options), null] : [hosts, options, process.env];
 }

@@ -2,6 +2,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { App, type AppWorker } from "./app/app";
+import { closeSessionsOn } from "./app/connection";
 import { type SubmittedJob, TestQueue } from "./app/test-queue";
 import * as argument from "./argument";
 import { Client } from "./client";
@@ -98,8 +99,8 @@ redirectClients(() => {
  *       await client.create("/x");
  *     }));
  *
- * During the test, `Client.fromEnv` connects to that server instead of its own hosts. Its
- * credentials, TLS options and default ACL then come only from `options.client`.
+ * During the test, `Client.fromEnv` and every App without its own `hosts` connect to that server.
+ * Their credentials, TLS options and default ACL then come only from `options.client`.
  */
 export function withServer(
   test: (fixture: Fixture) => unknown,
@@ -133,7 +134,7 @@ export function withApp(
     const { connection } = app;
     checkUnused(app);
     const closed = app.close();
-    connection.override = { hosts: fixture.server.address, client: given.client ?? {} };
+    connection.override = { hosts: fixture.server.address, client: given.client };
     defer(async () => {
       // The server's data is about to be deleted, so no submit is worth waiting for.
       await app.stopWorkers(0);
@@ -232,9 +233,10 @@ function wrap(
     const testServer = { hosts: server.address, client: given.client };
     testServers.add(testServer);
     defer(() =>
-      deferred().finally(() => {
+      deferred().finally(async () => {
         testServers.delete(testServer);
-        return close(server, clients);
+        await closeSessionsOn(testServer);
+        await close(server, clients);
       }),
     );
 

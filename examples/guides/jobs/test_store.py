@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable
-from contextlib import closing
 from typing import Any
 
 import pytest
@@ -21,17 +20,14 @@ def test_total_on_a_worker(pinfold_worker: Fixture) -> None:
 
 # readme]
 # [readme loop
-def test_total_on_the_same_loop(
-    pinfold_server: pinfold.Server, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.usefixtures("pinfold_server")
+def test_total_on_the_same_loop() -> None:
     async def check() -> None:
         async with app.worker():
             job = await total.submit_async([1, 2])
             assert await job.result_async(timeout=30) == 3
 
-    monkeypatch.setenv("PINFOLD_HOSTS", pinfold_server.address)
-    with closing(app):
-        asyncio.run(check())
+    asyncio.run(check())
 
 
 # readme]

@@ -1,6 +1,7 @@
 // The session of an App. It opens on first use, and keeps the process alive only while in use.
 
 import { Client, optionFields } from "../client";
+import { currentTestServer, optionsFor, type TestServer } from "../environment";
 import { PinfoldError } from "../error";
 import { clearTimeout, setTimeout } from "../host/timers";
 import { SIGNAL } from "../inbox";
@@ -23,6 +24,8 @@ interface Session {
   readonly purpose: string;
   /** The connection that has used the client last. */
   owner: symbol;
+  /** The server of the test that the client was opened in, if it replaces the App's. */
+  readonly testServer: TestServer | undefined;
 }
 
 /** How long closing waits for the submits that are under way, in milliseconds. */
@@ -34,6 +37,16 @@ const MAX_SUBMIT_WAIT_MS = 10_000;
  */
 const sessions = new Set<Session>();
 
+/** Closes the sessions that Apps have opened on the server of a test. */
+export async function closeSessionsOn(testServer: TestServer): Promise<void> {
+  await Promise.all([...sessions].filter((it) => it.testServer === testServer).map(closeSession));
+}
+
+function closeSession(session: Session): Promise<void> {
+  sessions.delete(session);
+  return session.client.close();
+}
+
 /** Runs the operations of a queue: a `Connection`, or the queue of a test mode. */
 export type Endpoint = Pick<Connection, "root" | "request" | "identify">;
 
@@ -43,14 +56,15 @@ export class Connection {
   /** The settings that the App was created with. */
   readonly configured: Target;
   /** The server of a test. It replaces both the App's settings and the environment. */
-  override: Target | undefined;
+  override: TestServer | undefined;
   /** The queue of a test that uses no server. It receives every job. */
   testQueue: TestQueue | undefined;
   /** The App's retention periods, which each session compares with those of the workers. */
   readonly #periods: readonly number[] | undefined;
   readonly #token = Symbol("connection");
   readonly #submits = new Set<Promise<unknown>>();
-  #latest: Session | undefined;
+  /** The latest session for each test's server, and for the App's own settings. */
+  readonly #latest = new WeakMap<TestServer | Target, Session>();
 
   constructor(root: string, configured: Target, periods?: readonly number[]) {
     this.#periods = periods;
@@ -63,8 +77,15 @@ export class Connection {
     return this.testQueue ?? this;
   }
 
-  get #session(): Session | undefined {
-    return this.#latest?.owner === this.#token ? this.#latest : undefined;
+  /** The server of the caller's test, unless the App has its own hosts and no `override`. */
+  get #testServer(): TestServer | undefined {
+    return this.override ?? (this.configured.hosts ? undefined : currentTestServer());
+  }
+
+  /** Returns the App's open session on a test's server, or else on its own servers. */
+  #session(testServer: TestServer | undefined): Session | undefined {
+    const latest = this.#latest.get(testServer ?? this.configured);
+    return latest?.owner === this.#token && sessions.has(latest) ? latest : undefined;
   }
 
   /** Calls `operation` with the client, and keeps the process alive until it has settled. */
@@ -75,7 +96,7 @@ export class Connection {
       return await operation(session.client);
     } finally {
       // A client that is closing must keep the process alive until it has closed.
-      if (--session.users === 0 && session === this.#session) session.client.unref();
+      if (--session.users === 0 && sessions.has(session)) session.client.unref();
     }
   }
 
@@ -100,7 +121,7 @@ export class Connection {
 
   /** Returns the servers and the absolute path of the queue, in a form that can be compared. */
   identify(): string {
-    const hosts = (this.override ?? this.configured).hosts || process.env.PINFOLD_HOSTS;
+    const hosts = (this.#testServer ?? this.configured).hosts || process.env.PINFOLD_HOSTS;
     const [servers = "", ...prefix] = (hosts || "127.0.0.1:2181").split("/");
     const addresses = servers.replaceAll(" ", "").replaceAll("localhost", "127.0.0.1").split(",");
     return [addresses.sort(), ...prefix, ...this.root.split("/")].filter(Boolean).join("/");
@@ -112,7 +133,7 @@ export class Connection {
 
   /** Calls `operation` with a new client, and closes that client afterwards. */
   async useSeparate<Result>(operation: (client: Client) => Promise<Result>): Promise<Result> {
-    const client = this.#openClient();
+    const client = this.#openClient(this.#testServer);
     try {
       return await operation(client);
     } finally {
@@ -139,12 +160,10 @@ export class Connection {
     await this.close();
   }
 
-  /** Closes the session. The next call opens another one. */
+  /** Closes the sessions, except those of concurrent tests. The next call opens another one. */
   async close(): Promise<void> {
-    const session = this.#session;
-    this.#latest = undefined;
-    if (session) sessions.delete(session);
-    await session?.client.close();
+    const own = new Set([this.#session(undefined), this.#session(this.#testServer)]);
+    await Promise.all([...own].map((session) => session && closeSession(session)));
   }
 
   /** Returns the servers and the client options, in the form that `pinfold work` reads. */
@@ -156,33 +175,44 @@ export class Connection {
   }
 
   #open(): Session {
+    const testServer = this.#testServer;
+    const current = this.#session(testServer);
     // A client does not recover from rejected credentials, but their file may have been corrected.
-    if (this.#session?.client.state === "auth_failed") void this.close();
-    if (this.#session) return this.#session;
-    const [purpose, owner] = [this.#purpose(), this.#token];
+    if (current?.client.state === "auth_failed") void closeSession(current);
+    else if (current) return current;
+
+    const [purpose, owner] = [this.#purpose(testServer), this.#token];
     const isIdle = (it: Session): boolean =>
       it.purpose === purpose && it.users === 0 && it.client.state === "connected";
-    this.#latest = [...sessions].find(isIdle) ?? {
-      client: this.#openClient(),
+    const session = [...sessions].find((it) => it.testServer === testServer && isIdle(it)) ?? {
+      client: this.#openClient(testServer),
       users: 0,
       purpose,
       owner,
+      testServer,
     };
-    this.#latest.owner = owner;
-    if (!sessions.has(this.#latest)) this.#expectRetention(this.#latest.client);
-    sessions.add(this.#latest);
-    return this.#latest;
+    session.owner = owner;
+    if (!sessions.has(session)) this.#expectRetention(session.client);
+    sessions.add(session);
+    this.#latest.set(testServer ?? this.configured, session);
+    return session;
+  }
+
+  #target(testServer: TestServer | undefined): Target {
+    if (!testServer) return this.configured;
+    const own = testServer === this.override ? {} : this.configured.client;
+    return { hosts: testServer.hosts, client: optionsFor(testServer, own) };
   }
 
   /** Returns a text that is equal for two Apps if their clients would be. */
-  #purpose(): string {
-    const { hosts = "", client } = this.override ?? this.configured;
+  #purpose(testServer: TestServer | undefined): string {
+    const { hosts = "", client } = this.#target(testServer);
     const variables = Object.entries(process.env).filter(([name]) => name.startsWith("PINFOLD_"));
     const settings = [
       this.root,
       this.#periods,
       optionFields(hosts, client),
-      this.override ? null : variables,
+      testServer ? null : variables,
     ];
     return JSON.stringify(settings, (_, value) => (typeof value === "bigint" ? `${value}` : value));
   }
@@ -196,9 +226,9 @@ export class Connection {
       .catch(ignore);
   }
 
-  #openClient(): Client {
-    const { hosts = "", client } = this.override ?? this.configured;
-    const [options, env] = [{ ...client, renewSession: true }, this.override ? null : process.env];
+  #openClient(testServer: TestServer | undefined): Client {
+    const { hosts = "", client } = this.#target(testServer);
+    const [options, env] = [{ ...client, renewSession: true }, testServer ? null : process.env];
     return Client.openWith(hosts, options, env, true);
   }
 }

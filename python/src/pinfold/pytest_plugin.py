@@ -21,8 +21,8 @@ _MODES = "_pinfold_modes"
 def pinfold_server() -> Iterator[Server]:
     """Starts an embedded server for a single test. Connect clients to its ``address``.
 
-    During the test, :meth:`Client.from_env` connects to this server instead of its own hosts, and
-    uses no credentials, TLS or default ACL.
+    During the test, :meth:`Client.from_env` and every :class:`App` without its own ``hosts``
+    connect to this server, and use no credentials, TLS or default ACL.
     """
     with Server() as server, redirected(server.address):
         yield server

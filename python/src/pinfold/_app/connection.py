@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from .._client.duration import Duration, to_seconds
+from .._client.environment import Redirection, current_redirection
 from .._client.limit import LATE, seconds
 from .._client.table import ClientOptions
 from .._client.waiting import wake_loop_while
@@ -37,6 +38,9 @@ TimedCall = Callable[[Op], Awaitable[Any]]
 """Runs an operation like a ``Call``, with the time that is left until a deadline."""
 
 _Reply = asyncio.Future[tuple[bool, Any]]
+
+_SessionKey = tuple[int, Redirection | None]
+"""A process ID, because a forked process cannot use its parent's client, and the running test."""
 
 _CLOSE_SECONDS = 10.0
 """How long closing a connection waits for the submissions that are under way."""
@@ -79,38 +83,61 @@ class Connection:
         self._options = _checked(options) | {"hosts": hosts or ""}
         self.test_hosts: str | None = None
         """The address of a test's server. It replaces the hosts and the client options."""
-        # The keys are process IDs, because a forked process cannot use its parent's client.
-        self._memberships: dict[int, Membership] = {}
+        self._memberships: dict[_SessionKey, Membership] = {}
         # For each submission that is under way, its process and the thread that it blocks, if any.
         self._submissions: dict[object, tuple[int, int | None]] = {}
 
+    @property
+    def redirection(self) -> Redirection | None:
+        """The running test whose server replaces that of the environment, if there is one."""
+        return None if self.test_hosts or self._options["hosts"] else current_redirection()
+
     def open(self) -> Client:
         """Returns a new client, which the caller must close."""
+        return self._open(self.redirection)
+
+    def _open(self, redirection: Redirection | None) -> Client:
         if self.test_hosts is not None:
             return Client(self.test_hosts, renew_session=True)
+        options, variables = self._settings(redirection)
         client = Client.__new__(Client)
-        client._open(self._options | {"renew_session": True}, os.environ, is_app=True)
+        client._open(options | {"renew_session": True}, variables, is_app=True)
         return client
 
-    def describe(self) -> dict[str, Any]:
+    def _settings(
+        self, redirection: Redirection | None
+    ) -> tuple[dict[str, Any], Mapping[str, str]]:
+        """Returns the options of a client, and the variables that complete them."""
+        if redirection is None:
+            return self._options, os.environ
+        return redirection.apply(self._options), {}
+
+    def describe(self, redirection: Redirection | None = None) -> dict[str, Any]:
         """Returns the servers and the client options, in the form that ``pinfold work`` reads."""
-        return dict(json.loads(describe_options(self._options, os.environ)))
+        return dict(json.loads(describe_options(*self._settings(redirection))))
 
     def identify(self, root: str) -> tuple[frozenset[str], str]:
         """Returns the servers and the absolute path of a queue."""
-        hosts = self.test_hosts or self._options["hosts"] or os.environ.get("PINFOLD_HOSTS")
+        options, variables = self._settings(self.redirection)
+        hosts = self.test_hosts or options["hosts"] or variables.get("PINFOLD_HOSTS")
         servers, slash, prefix = (hosts or "127.0.0.1:2181").partition("/")
         addresses = servers.replace(" ", "").replace("localhost", "127.0.0.1").split(",")
         return frozenset(addresses), f"{slash}{prefix}".rstrip("/") + root.rstrip("/")
 
     def client(self) -> Client:
         """Returns this process's client. Does not wait for the connection."""
-        process = os.getpid()
-        membership = self._memberships.get(process)
+        return self.client_for(self.redirection)
+
+    def client_for(self, redirection: Redirection | None) -> Client:
+        """Returns this process's client for a value of :attr:`redirection`."""
+        key = os.getpid(), redirection
+        membership = self._memberships.get(key)
         if membership is None or membership.has_ended:
-            settings = self.test_hosts or json.dumps(self.describe(), sort_keys=True)
-            membership = Membership((self._root, settings), self.open)
-            self._memberships[process] = membership
+            settings = self.test_hosts or json.dumps(self.describe(redirection), sort_keys=True)
+            membership = Membership((self._root, settings), partial(self._open, redirection))
+            self._memberships[key] = membership
+            if redirection is not None:
+                redirection.cleanup.callback(self._leave, key)
             if self._first_op is not None:
                 client: Any = membership.client
                 # An interpreter that is exiting cannot start the thread that takes the outcome.
@@ -119,13 +146,20 @@ class Connection:
         return membership.client
 
     def close(self) -> None:
-        """Waits for the submissions that are under way, and then leaves this process's session."""
-        # Later calls join again, so the session outlives this call if they need it.
-        if (membership := self._memberships.pop(os.getpid(), None)) is not None:
-            try:
+        """Waits for the submissions that are under way, and then leaves this process's sessions."""
+        keys = [key for key in self._memberships.copy() if key[0] == os.getpid()]
+        # Later calls join again, so a session outlives this call if they need it.
+        memberships = [it for key in keys if (it := self._memberships.pop(key, None))]
+        try:
+            if memberships:
                 self.wait_for_submissions()
-            finally:
+        finally:
+            for membership in memberships:
                 membership.leave()
+
+    def _leave(self, key: _SessionKey) -> None:
+        if (membership := self._memberships.pop(key, None)) is not None:
+            membership.leave()
 
     def wait_for_submissions(self) -> None:
         """Waits, for a limited time, until the submissions that are under way have a response."""

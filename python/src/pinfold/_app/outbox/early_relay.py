@@ -17,6 +17,7 @@ from contextlib import closing, suppress
 from typing import TYPE_CHECKING, NamedTuple
 from weakref import WeakSet
 
+from ..._client.environment import Redirection
 from ..._client.log import LOG
 from ..._dispatcher import logger
 from .link import Link
@@ -38,6 +39,7 @@ class _Row(NamedTuple):
     has_committed: bool
     added_at: float
     due_at: float
+    redirection: Redirection | None
 
 
 class EarlyRelay:
@@ -54,7 +56,8 @@ class EarlyRelay:
     def add(self, id: str, has_committed: bool) -> None:
         """Has a row relayed if it commits soon. Never waits for I/O, and never raises."""
         now = time.monotonic()
-        row = _Row(id, has_committed, now, now if has_committed else now + _FIRST_LOOK_SECONDS)
+        due_at = now if has_committed else now + _FIRST_LOOK_SECONDS
+        row = _Row(id, has_committed, now, due_at, self._outbox._app._connection.redirection)
         if os.getpid() != self._process:
             return
         with self._changed:
@@ -105,10 +108,14 @@ class EarlyRelay:
             return rows
 
     def _relay(self, link: Link, rows: list[_Row]) -> None:
-        if self._outbox._database.is_in_memory:
+        connection = self._outbox._app._connection
+        redirection = connection.redirection
+        # A test's row must not reach the real servers after the test, nor the reverse.
+        rows = [row for row in rows if row.redirection is redirection]
+        if not rows or self._outbox._database.is_in_memory:
             return
         # A look that began before the close may have preceded the commit, so it is not the last.
-        client, is_last_look = self._outbox._app._connection.client(), self._is_closed
+        client, is_last_look = connection.client_for(redirection), self._is_closed
         ids = {row.id for row in rows if row.has_committed}
         if unknown := [row.id for row in rows if not row.has_committed]:
             ids |= {found[0] for found in link.execute(lambda table: table.find_statement(unknown))}
