@@ -1,7 +1,7 @@
 import * as argument from "../argument";
 import { optionFields } from "../client";
 import { PinfoldError } from "../error";
-import { observeStopRequests, onStopRequest, runUntilSignal } from "../host/signals";
+import { observeStopRequests, runUntilSignal } from "../host/signals";
 import { SIGNAL } from "../inbox";
 import type { NativeTemplates, NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
@@ -457,10 +457,8 @@ export class App {
     });
     if (!worker) return;
     if (isStopping()) return worker.stop();
-    await runUntilSignal(
-      worker.ended,
-      (isRepeated) => worker.stop(isRepeated ? { graceMs: 0 } : {}),
-      onStopRequest,
+    await runUntilSignal(worker.ended, (isRepeated) =>
+      worker.stop(isRepeated ? { graceMs: 0 } : {}),
     );
   }
 

@@ -6,8 +6,8 @@ import { clearTimeout, setTimeout } from "./timers";
 
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 
-/** @internal Calls `listener` for each signal. Returns a function that removes it. */
-export function onSignal(listener: () => void): () => void {
+/** Calls `listener` for each signal. Returns a function that removes it. */
+function onSignal(listener: () => void): () => void {
   for (const signal of SIGNALS) process.on(signal, listener);
   return () => {
     for (const signal of SIGNALS) process.off(signal, listener);
@@ -34,14 +34,11 @@ export function onFirstSignal(listener: () => void): () => void {
   };
 }
 
-/** Registers a listener, and returns a function that removes it. */
-type Listen = (listener: () => void) => () => void | Promise<void>;
-
 /**
- * @internal Like `onSignal`, but ignores copies. The removal waits until no copy can arrive,
- * because that would kill the process.
+ * Like `onSignal`, but ignores copies. The removal waits until no copy can arrive, because that
+ * would kill the process.
  */
-export function onStopRequest(listener: () => void): ReturnType<Listen> {
+function onStopRequest(listener: () => void): () => void | Promise<void> {
   // The signal handlers of the process belong to the main thread.
   if (!isMainThread) return onSignal(listener);
   const remove = onSignal(() => {
@@ -67,18 +64,17 @@ export function observeStopRequests(): () => boolean {
 }
 
 /**
- * @internal Waits for `ended`, and calls `stop` for each signal that arrives in the meantime.
- * `isRepeated` is `false` for the first signal.
+ * @internal Waits for `ended`, and calls `stop` for each signal that arrives in the meantime and is
+ * not a copy. `isRepeated` is `false` for the first signal.
  */
 export async function runUntilSignal(
   ended: Promise<void>,
   stop: (isRepeated: boolean) => Promise<void>,
-  listen: Listen = onSignal,
 ): Promise<void> {
   let count = 0;
-  let ignoreSignals: ReturnType<Listen> = () => {};
+  let ignoreSignals = (): void | Promise<void> => {};
   const stopped = new Promise<void>((resolve, reject) => {
-    ignoreSignals = listen(() => void stop(count++ > 0).then(resolve, reject));
+    ignoreSignals = onStopRequest(() => void stop(count++ > 0).then(resolve, reject));
   });
   try {
     await Promise.race([ended, stopped]);

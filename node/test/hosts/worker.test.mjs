@@ -2,9 +2,13 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { Worker as Thread } from "node:worker_threads";
 import { Master, TaskQueue, Worker } from "../../index.mjs";
 import { connect, failing, hosts, room } from "../fixtures.mjs";
+
+/** A time after which a signal is no longer a copy of the previous one. */
+const COPY_WINDOW_MS = 550;
 
 /** Returns a client and a queue whose master allows one attempt for each task. */
 async function setUp(t) {
@@ -34,11 +38,27 @@ for (const signal of ["SIGTERM", "SIGINT"]) {
   });
 }
 
+test("a copy of a signal lets the running task finish", async (t) => {
+  const { client, root, queue } = await setUp(t);
+  const worker = await Worker.start(client, root, {}, async () => {
+    await raise("SIGINT");
+    await raise("SIGINT");
+    // No event marks a signal that has had no effect.
+    await setTimeout(COPY_WINDOW_MS);
+    return "finished";
+  });
+  const running = worker.run({ graceMs: 100_000 });
+  const task = await queue.submit("");
+  await running;
+  assert.equal((await queue.status(task)).state, "done");
+});
+
 test("a second signal returns the running task", async (t) => {
   const { client, root, queue } = await setUp(t);
   const worker = await Worker.start(client, root, {}, async ({ signal }) => {
     const aborted = once(signal, "abort");
     await raise("SIGTERM");
+    await setTimeout(COPY_WINDOW_MS);
     await raise("SIGTERM");
     await aborted;
   });

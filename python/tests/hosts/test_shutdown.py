@@ -6,6 +6,7 @@ import asyncio
 import os
 import signal
 import threading
+import time
 from typing import Any
 
 import pytest
@@ -60,6 +61,7 @@ async def test_second_signal_returns_the_running_task(flavour: Flavour, hosts: s
     def handler(_: pinfold.Assignment) -> None:
         os.kill(os.getpid(), signal.SIGTERM)
         wait_until_draining(client)
+        time.sleep(0.55)  # an earlier signal would be a copy
         os.kill(os.getpid(), signal.SIGTERM)
         stopped.wait()
 

@@ -14,7 +14,7 @@ import pytest
 import pinfold
 
 PROGRAM = """
-import asyncio, atexit, ctypes, os, signal, sys, threading, time
+import asyncio, atexit, concurrent.futures, ctypes, os, signal, sys, threading, time
 import pinfold, pinfold.asyncio
 
 kind, hosts, grace = sys.argv[1], sys.argv[2], float(sys.argv[3])
@@ -25,14 +25,15 @@ def handler(*_):
     print("started", file=sys.stderr)
     exec(sys.argv[4])
 
-async def hang(_):
-    print("started", file=sys.stderr)
-    await asyncio.Event().wait()
+async def in_thread(_):
+    returned = concurrent.futures.Future()
+    threading.Thread(target=lambda: returned.set_result(handler()), daemon=True).start()
+    await asyncio.shield(asyncio.wrap_future(returned))
 
 async def main():
     async with pinfold.asyncio.Client(hosts, session_timeout_ms=40_000) as client:
         worker = pinfold.asyncio.Worker(client, "/app")
-        worker.task(name="job")(hang)
+        worker.task(name="job")(in_thread)
         await worker.run(grace)
 
 if kind == "app":
@@ -87,26 +88,32 @@ def place_after_exit(server: pinfold.Server, worker: subprocess.Popen[str]) -> s
         return pinfold.TaskQueue(client, "/app").status("t-0000000000").state
 
 
-def test_copy_of_a_signal_is_ignored_even_if_python_sees_it_late(server: pinfold.Server) -> None:
+@pytest.mark.parametrize("kind", KINDS)
+def test_copy_of_a_signal_is_ignored_even_if_python_sees_it_late(
+    server: pinfold.Server, kind: str
+) -> None:
     work = """
 os.kill(os.getpid(), signal.SIGTERM)
 time.sleep(0.05)
 libc = ctypes.PyDLL(None)  # keeps the interpreter lock
 libc.kill(os.getpid(), signal.SIGTERM)
 libc.sleep(1)
-pinfold.current_task().wait_cancelled(0.5)
+time.sleep(0.5)
 """
-    with busy_worker(server, "app", 100, work) as worker:
+    with busy_worker(server, kind, 100, work) as worker:
         assert place_after_exit(server, worker) == "done"
 
 
-def test_copy_of_a_signal_does_not_kill_a_worker_that_stops_quickly(server: pinfold.Server) -> None:
+@pytest.mark.parametrize("kind", KINDS)
+def test_copy_of_a_signal_does_not_kill_a_worker_that_stops_quickly(
+    server: pinfold.Server, kind: str
+) -> None:
     work = """
 threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGTERM)).start()
 atexit.register(time.sleep, 0.2)
 os.kill(os.getpid(), signal.SIGTERM)
 """
-    with busy_worker(server, "app", 100, work) as worker:
+    with busy_worker(server, kind, 100, work) as worker:
         assert place_after_exit(server, worker) == "done"
 
 
@@ -147,6 +154,7 @@ def test_worker_still_stops_if_its_first_interrupt_is_swallowed(server: pinfold.
 try:
     signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None)
 except KeyboardInterrupt:
+    time.sleep(0.55)  # an earlier signal would be a copy
     os.kill(os.getpid(), signal.SIGTERM)
 time.sleep(1000)
 """

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import sys
+import threading
 import time
-from collections.abc import Callable, Coroutine, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any
 
 from ..._client.greenlets import interrupter
@@ -20,11 +21,8 @@ SHUTDOWN_GRACE_SECONDS = 8.0
 
 
 @contextmanager
-def on_stop_request(listener: Callable[[int], object]) -> Iterator[None]:
-    """Like :func:`on_signal`, but ignores copies. ``listener`` gets the number of new requests.
-
-    The block exits only once no copy can arrive, because that would kill the process.
-    """
+def _counting_requests(listener: Callable[[int], object]) -> Iterator[StopRequests]:
+    """Like :func:`on_signal`, but ignores copies. ``listener`` gets the number of new requests."""
     requests = StopRequests()
 
     def notify() -> None:
@@ -32,14 +30,36 @@ def on_stop_request(listener: Callable[[int], object]) -> Iterator[None]:
             listener(count)
 
     with on_signal(notify):
-        requests.observe_host()
+        # The signal handlers of the process belong to the main thread.
+        if threading.current_thread() is threading.main_thread():
+            requests.observe_host()
+        yield requests
+
+
+@contextmanager
+def on_stop_request(listener: Callable[[int], object]) -> Iterator[None]:
+    """Passes ``listener`` the number of new requests, for each signal that is not a copy.
+
+    The block exits only once no copy can arrive, because that would kill the process.
+    """
+    with _counting_requests(listener) as requests:
         try:
             yield
         finally:
             time.sleep(requests.remaining_window())
 
 
-def run_blocking(recipe: Any, grace: float | None, ignores_copies: bool = False) -> None:
+@asynccontextmanager
+async def _on_stop_request_async(listener: Callable[[int], object]) -> AsyncIterator[None]:
+    """Acts like :func:`on_stop_request`, without blocking the event loop."""
+    with _counting_requests(listener) as requests:
+        try:
+            yield
+        finally:
+            await asyncio.sleep(requests.remaining_window())
+
+
+def run_blocking(recipe: Any, grace: float | None) -> None:
     """Runs a recipe of the synchronous client until it ends or a signal arrives, then stops it."""
     requests = 0
     is_in_step = False
@@ -55,7 +75,7 @@ def run_blocking(recipe: Any, grace: float | None, ignores_copies: bool = False)
     # Every blocking call of the client can be interrupted.
     interrupt_step = interrupter(may_interrupt)
 
-    def interrupt(count: int = 1) -> None:
+    def interrupt(count: int) -> None:
         nonlocal requests
         requests += count
         interrupt_step()
@@ -87,7 +107,7 @@ def run_blocking(recipe: Any, grace: float | None, ignores_copies: bool = False)
 
     seconds(grace)
     recipe._client._guard()
-    with on_stop_request(interrupt) if ignores_copies else on_signal(interrupt):
+    with on_stop_request(interrupt):
         try:
             completes(serve)
         finally:
@@ -102,6 +122,12 @@ async def run_async(recipe: Any, grace: float | None) -> None:
     loop = asyncio.get_running_loop()
     steps: list[asyncio.Task[None]] = []
     stops: list[Any] = []
+    requests = 0
+
+    def interrupt(count: int) -> None:
+        nonlocal requests
+        requests += count
+        loop.call_soon_threadsafe(lambda: steps[-1].cancel())
 
     async def completes(coroutine: Coroutine[Any, Any, None]) -> bool:
         """Runs ``coroutine``, and returns ``False`` if a signal interrupts it."""
@@ -126,11 +152,11 @@ async def run_async(recipe: Any, grace: float | None) -> None:
             await stops[-1]
 
     seconds(grace)
-    with on_signal(lambda: loop.call_soon_threadsafe(lambda: steps[-1].cancel())):
+    async with _on_stop_request_async(interrupt):
         try:
             await completes(serve())
         finally:
-            if not await completes(stop(grace)):
+            if not await completes(stop(grace if requests < 2 else None)):
                 while not await completes(stop(None)):
                     # A stop outlives its step. Once it is cancelled too, the return continues, and
                     # the next call waits for it only within its limits.
