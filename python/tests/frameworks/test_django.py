@@ -293,12 +293,12 @@ def test_eager_job_leaves_the_connection_and_the_query_log_to_its_caller():
         assert connection.connection is before
 
 
-def test_refused_job_costs_its_transaction_nothing_else(caplog):
+def test_refused_job_raises_after_the_other_callbacks(caplog):
     small, called = tasks.echo.using(backend="small", queue_name="default"), []
     small.enqueue()
     with pytest.raises(pinfold.QueueFullError):
         small.enqueue()
-    with transaction.atomic():
+    with pytest.raises(pinfold.QueueFullError), transaction.atomic():
         refused = small.enqueue()
         later = tasks.echo.using(run_after=timezone.now() + timedelta(days=1)).enqueue()
         transaction.on_commit(lambda: called.append(True))

@@ -82,6 +82,52 @@ def test_job_waits_for_a_manual_commit_in_a_second_database(app, has_outbox, unt
     assert [job.args[0] for job in app.jobs()] == ["kept"]
 
 
+@pytest.fixture
+def refused_task(app):
+    """Returns a task whose queue is full."""
+    with closing(pinfold.App(f"{app.root}-full", max_waiting=1)) as full:
+        full.remote("note").submit()
+        yield full.remote("note")
+
+
+def test_first_lost_job_is_raised_and_each_is_logged(app, refused_task, caplog):
+    called = []
+    with pytest.raises(pinfold.QueueFullError) as raised, transaction.atomic():
+        order = Order.objects.create()
+        submit_on_commit(refused_task, 1)
+        submit_on_commit(refused_task, 2)
+        submit_on_commit(app.remote("note"), "kept")
+        transaction.on_commit(lambda: called.append(True))
+    first, second = (record.exc_info[1] for record in caplog.records)
+    assert raised.value is first is not second
+    assert called
+    assert Order.objects.filter(pk=order.pk).exists()
+
+    with transaction.atomic():
+        submit_on_commit(app.remote("note"), "next")
+    assert [job.args[0] for job in app.jobs()] == ["kept", "next"]
+
+
+def test_lost_job_is_logged_if_a_later_callback_raises(refused_task, caplog):
+    with pytest.raises(ZeroDivisionError), transaction.atomic():
+        submit_on_commit(refused_task)
+        transaction.on_commit(lambda: 1 / 0)
+    assert [record.exc_info[0] for record in caplog.records] == [pinfold.QueueFullError]
+
+
+def test_manual_commit_raises_after_storing_its_other_jobs(app, refused_task):
+    transaction.set_autocommit(False)
+    try:
+        with transaction.atomic():
+            submit_on_commit(refused_task)
+            submit_on_commit(app.remote("note"), "kept")
+        with pytest.raises(pinfold.QueueFullError):
+            transaction.commit()
+    finally:
+        transaction.set_autocommit(True)
+    assert [job.args[0] for job in app.jobs()] == ["kept"]
+
+
 def test_pinfold_work_finds_the_tasks_and_relays_the_outbox(work, until):
     Order.objects.all().delete()
     with override_settings(PINFOLD_OUTBOX=True), closing(pinfold.App(shipping.app.root)) as caller:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, ParamSpec
 
@@ -22,13 +23,17 @@ from ._outbox import outbox_aliases
 
 P = ParamSpec("P")
 
+_errors: ContextVar[list[Exception]] = ContextVar("pinfold_commit_errors")
+"""The errors of the jobs that could not be stored, while the callbacks of a commit run."""
+
 
 def submit_on_commit(task: RemoteTask[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None:
     """Submits a call of ``task`` when the current transaction commits, or now if there is none.
 
     The job is never submitted if the transaction or the enclosing savepoint is rolled back. The
     arguments are checked and copied now, so an invalid one can still abort the transaction. If the
-    job is refused after the commit, the error is logged instead of raised.
+    job cannot be stored after the commit, the transaction's block raises that error once its other
+    callbacks have run.
 
     With the setting ``PINFOLD_OUTBOX``, the job commits together with the transaction instead, as
     with ``task.submit_in``, unless the calling task has ``submit_once``.
@@ -119,11 +124,12 @@ class _Pending:
         self, task: str, store: Callable[..., object], commits: int, hosts: Sequence[Any] = ()
     ) -> None:
         self._task, self._store, self._commits, self._hosts = task, store, commits, hosts
-        # With the setting, a committed job must not be lost without failing the caller.
-        self._raises = not hosts and bool(outbox_aliases())
 
     def wait_for(self, transactions: Sequence[Any]) -> None:
         for connection in transactions:
+            vars(connection).setdefault(
+                "run_and_clear_commit_hooks", partial(_run_callbacks, connection)
+            )
             if connection.in_atomic_block:
                 connection.on_commit(self)
             else:
@@ -144,12 +150,36 @@ class _Pending:
         self._commits = -1
         try:
             self._store(*last)
-        except Exception:
+        except Exception as error:
+            errors = _errors.get(None)
             # A failed statement may have aborted the last transaction, whose owner must learn that.
-            if self._raises or last:
+            if last or errors is None:
                 raise
-            # Django would discard the transaction's remaining callbacks.
+            # Only the first error is raised, and a later callback can replace it with its own.
             logger.exception("cannot submit task %s after its transaction committed", self._task)
+            errors.append(error)
+
+
+@contextmanager
+def _raising_at_end() -> Iterator[None]:
+    """Delays the errors of :class:`_Pending` until the block ends, and then raises the first.
+
+    Django discards the callbacks that follow one that raises.
+    """
+    errors: list[Exception] = []
+    token = _errors.set(errors)
+    try:
+        yield
+    finally:
+        _errors.reset(token)
+    if errors:
+        raise errors[0]
+
+
+def _run_callbacks(connection: Any) -> None:
+    """Replaces the method with which ``connection`` runs the callbacks of a commit."""
+    with _raising_at_end():
+        type(connection).run_and_clear_commit_hooks(connection)
 
 
 def _is_in_transaction(connection: Any) -> bool:
@@ -186,6 +216,7 @@ def _commit_manually(connection: Any) -> None:
         return
     callbacks = connection.run_on_commit
     connection.run_on_commit = [each for each in callbacks if not isinstance(each[1], _Pending)]
-    for _, callback, _ in callbacks:
-        if isinstance(callback, _Pending):
-            callback()
+    with _raising_at_end():
+        for _, callback, _ in callbacks:
+            if isinstance(callback, _Pending):
+                callback()
