@@ -30,6 +30,8 @@ export const MAX_PAYLOAD_BYTES = 1_000_000;
 /** The fields of a payload. Only Python uses the last one. */
 const CALL_FIELDS = ["args", "kwargs", "ignore_unknown_fields"];
 const TYPE_MARK = "$pinfold.type";
+/** Starts the name of a scalar type of Python in a mark, as in `python.Decimal`. */
+const PYTHON_PREFIX = "python.";
 const NO_CONVERSIONS: Conversions = new Map();
 
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -211,7 +213,7 @@ function writeParts(value: object, writer: Writer): string | Mismatch {
   return isArray ? `[${parts.join(",")}]` : `{${parts.join(",")}}`;
 }
 
-/** Rebuilds the values of added types. */
+/** Rebuilds the values of added types. A scalar of Python becomes its plain JSON form. */
 export function revive(data: unknown, conversions: Conversions): unknown {
   if (Array.isArray(data)) return data.map((item) => revive(item, conversions));
   if (!isPlainObject(data)) return data;
@@ -222,6 +224,7 @@ export function revive(data: unknown, conversions: Conversions): unknown {
   }
   if (name === FAILURE_TYPE) return decodeFailure(data.value);
   const conversion = conversions.get(String(name));
+  if (!conversion && String(name).startsWith(PYTHON_PREFIX)) return data.value;
   if (!conversion) throw new Error(`the App's serializer does not define the type ${name}`);
   return conversion.decode(revive(data.value, conversions));
 }

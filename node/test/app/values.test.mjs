@@ -79,6 +79,20 @@ test("an argument that JSON would truncate is rejected, but a result is stored",
   assert.deepEqual(await (await query.submit(null)).result(), [1]);
 });
 
+test("the marked scalars of Python have their plain form", async (t) => {
+  const app = newApp(t);
+  const price = { "$pinfold.type": "python.Decimal", value: "9.99" };
+  const time = "2027-03-27T09:00:00+01:00";
+  const at = { "$pinfold.type": "python.datetime", value: time, zone: "Europe/Berlin" };
+  const queue = new TaskQueue(await connect(t), app.root);
+  const id = await queue.submit(JSON.stringify({ args: [price, { at }] }), { name: "list" });
+  assert.deepEqual((await app.job(id).info()).args, ["9.99", { at: time }]);
+
+  app.task("list", (...values) => values);
+  await app.worker();
+  assert.deepEqual(await app.job(id).result(), ["9.99", { at: time }]);
+});
+
 test("options take a Date and fractions of a millisecond", async (t) => {
   const app = newApp(t);
   const task = app.task("task", () => 1, { schedule: { everyMs: HOUR_MS + 0.5 } });
