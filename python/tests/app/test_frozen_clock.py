@@ -31,11 +31,16 @@ def remind(at: datetime, day: date, reminder: Reminder) -> tuple[datetime, date]
     assert reminder.at == at
     return at, day
 
+@app.task
+def echo(value):
+    return value
+
 def check():
     now, today = datetime.now(), date.today()
     result = remind.submit(now, today, Reminder(now)).result()
     assert result == (now, today)
     assert tuple(map(type, result)) == (datetime, date)
+    assert echo.submit([now, today]).result() == [now, today]
     with pytest.raises(TypeError):
         remind.submit(now, now, Reminder(now))
 

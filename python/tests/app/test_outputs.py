@@ -5,6 +5,7 @@ import json
 from collections import deque
 from collections.abc import Iterator
 from datetime import date
+from decimal import Decimal
 from enum import IntEnum
 from fractions import Fraction
 from typing import Any, Literal, NamedTuple
@@ -82,13 +83,11 @@ def pass_on(returns: Any, value: Any, takes: Any) -> Any:
         (Refunded, Refunded(1), Paid | Refunded),
         (Paid | Refunded, Paid(1), Refunded | Paid),
         (Paid | Refunded, Refunded(1), Refunded),
-        (Paid | Refunded, Refunded(1), Any),
         (OtherPaid, OtherPaid(1), Paid | OtherPaid),
         (list[Refunded], [Refunded(1), Refunded(2)], list[Paid] | list[Refunded]),
         (list[Paid | Refunded], [Paid(1), Refunded(2), Paid(3)], list[Refunded | Paid]),
         (dict[str, Refunded], {"a": Refunded(1)}, dict[str, Paid | Refunded] | None),
         (Entry, Entry(Refunded(1)), Entry),
-        (Entry, Entry(Refunded(1)), Any),
         (Closed, Closed(), Opened | Closed),
         (date, DAY, str | date),
         (date, DAY, Any),
@@ -107,9 +106,28 @@ def test_output_arrives_like_a_direct_argument(
     assert contents(pass_on(returns if is_annotated else Any, value, takes)) == contents(direct)
 
 
+@pytest.mark.parametrize("returns", [Paid | Refunded, Any])
+def test_dataclass_arrives_as_a_dict_without_an_annotation(returns: Any) -> None:
+    assert pass_on(returns, Refunded(1), Any) == {"order": 1}
+
+
+@pytest.mark.parametrize("returns", [dict[date, int], Any])
+def test_other_keys_need_an_annotation(returns: Any) -> None:
+    assert pass_on(returns, {DAY: 1}, dict[date, int]) == {DAY: 1}
+    with pytest.raises(Declined, match="had keys that are not strings"):
+        pass_on(returns, {DAY: 1}, Any)
+
+
+def test_scalars_without_their_labels_need_an_annotation() -> None:
+    value = [Decimal("9" * 996)] * 1000  # Each takes 999 bytes without its label.
+    with pytest.raises(Declined, match="too large to record the classes"):
+        pass_on(list[Decimal], value, Any)
+
+
 @pytest.mark.parametrize(
     ("returns", "value", "takes"),
     [
+        (set[date], {DAY}, Any),
         (bytes, b"\xff", Any),
         (set[str], {"a", "b"}, Any),
         (dict[str, Any] | Paid, {"$type": "Paid", "value": 1}, Paid | dict[str, Any]),

@@ -71,11 +71,13 @@ class Event(BaseModel):
     details: dict[str, Any]
 
 
-def signature_for(annotation: Any, serializer: Serializer | None = None) -> Signature:
+def signature_for(
+    annotation: Any, serializer: Serializer | None = None, is_defined: bool = True
+) -> Signature:
     def echo(value: Any) -> Any: ...
 
     echo.__annotations__ = {"value": annotation, "return": annotation}
-    return Signature("echo", echo, serializer or Serializer(), is_defined=True)
+    return Signature("echo", echo, serializer or Serializer(), is_defined)
 
 
 def deliver(signature: Signature, *args: Any, **kwargs: Any) -> Any:
@@ -177,7 +179,9 @@ def test_arguments_and_results_arrive_unchanged(pair: Any, data: st.DataObject) 
 )
 def test_model_that_would_change_is_rejected(value: Any, problem: str, is_annotated: bool) -> None:
     with pytest.raises(TypeError, match=problem):
-        signature_for(Batch if is_annotated else Any).encode_call((value,), {})
+        # Only a remote task accepts a model without an annotation.
+        signature = signature_for(Batch if is_annotated else Any, is_defined=is_annotated)
+        signature.encode_call((value,), {})
 
 
 @pytest.mark.parametrize("annotation", [Batch, Batch | None, Batch | Patch, Any])
@@ -188,8 +192,9 @@ def test_result_may_omit_an_excluded_field(annotation: Any) -> None:
 
 @pytest.mark.parametrize("annotation", [Event, Any])
 def test_nan_in_an_untyped_field_is_rejected(annotation: Any) -> None:
+    signature = signature_for(annotation, is_defined=annotation is Event)
     with pytest.raises(TypeError, match=r"value\.details\['mean'\] is nan"):
-        deliver(signature_for(annotation), Event(details={"mean": float("nan")}))
+        deliver(signature, Event(details={"mean": float("nan")}))
 
 
 @pytest.mark.parametrize("annotation", [time, Any])
@@ -206,28 +211,37 @@ class ExpressParcel(Parcel):
     pass
 
 
-@pytest.mark.parametrize(
-    ("annotation", "value", "change"),
-    [
-        (Any, Patch(name="Ann"), "argument value will arrive as a dict that includes the unset"),
-        (Patch, RenamedPatch(), "RenamedPatch will arrive as its base class Patch"),
-        (Batch, Batch(first=RenamedPatch()), "RenamedPatch will arrive as its base class Patch"),
-        (Parcel, ExpressParcel(date.min, ()), "ExpressParcel will arrive as its base class"),
-        (Event, Event(details={"tags": {1}}), "a set .* will arrive as list"),
-        (Event, Event(details={"body": [b"a"]}), "a bytes .* will arrive as str"),
-        (Any, [{7: "a"}], "the int keys of a dict will arrive as strings"),
-        (dict, {7: "a"}, "the int keys of a dict will arrive as strings"),
-        (Event, Event(details={"a": {7: "b"}}), "the int keys of a dict will arrive as strings"),
-        (defaultdict[str, int], defaultdict(int), "defaultdict will arrive as plain JSON data"),
-        ("OnlyForTypeCheckers", HTTPStatus.OK, "HTTPStatus will arrive as plain JSON data"),
-    ],
-)
-def test_change_of_type_is_delivered_with_a_warning(
-    annotation: Any, value: Any, change: str
-) -> None:
+CHANGES = [
+    (Patch, RenamedPatch(), "RenamedPatch arrives as its base class Patch"),
+    (Batch, Batch(first=RenamedPatch()), "RenamedPatch arrives as its base class Patch"),
+    (Parcel, ExpressParcel(date.min, ()), "ExpressParcel arrives as its base class"),
+    (Event, Event(details={"tags": {1}}), "a set .* arrives as list"),
+    (Event, Event(details={"body": [b"a"]}), "a bytes .* arrives as str"),
+    (Any, [{7: "a"}], "the int keys of a dict arrive as strings"),
+    (dict, {7: "a"}, "the int keys of a dict arrive as strings"),
+    (Event, Event(details={"a": {7: "b"}}), "the int keys of a dict arrive as strings"),
+    (defaultdict[str, int], defaultdict(int), "defaultdict arrives as plain JSON data"),
+    ("OnlyForTypeCheckers", HTTPStatus.OK, "HTTPStatus arrives as plain JSON data"),
+]
+
+
+@pytest.mark.parametrize(("annotation", "value", "change"), CHANGES)
+def test_argument_that_would_change_is_rejected(annotation: Any, value: Any, change: str) -> None:
+    with pytest.raises(TypeError, match=change):
+        signature_for(annotation).encode_call((value,), {})
+
+
+@pytest.mark.parametrize(("annotation", "value", "change"), CHANGES)
+def test_change_only_warns_for_a_remote_task(annotation: Any, value: Any, change: str) -> None:
     with pytest.warns(RuntimeWarning, match=change) as caught:
-        deliver(signature_for(annotation), value)
+        deliver(signature_for(annotation, is_defined=False), value)
     assert [warning.filename for warning in caught] == [__file__]
+
+
+@pytest.mark.filterwarnings("ignore::RuntimeWarning")
+@pytest.mark.parametrize(("annotation", "value"), [it[:2] for it in CHANGES])
+def test_change_in_a_result_does_not_fail_its_job(annotation: Any, value: Any) -> None:
+    assert signature_for(annotation).encode_result(value)
 
 
 def test_validator_that_would_change_a_value_again_is_detected() -> None:

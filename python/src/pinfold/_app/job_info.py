@@ -10,7 +10,8 @@ from datetime import datetime, timezone
 from typing import Any, ClassVar, Literal, TypeAlias
 
 from .._native import error_type_of
-from .json_form.values import MismatchError, load
+from .json_form.standard import STANDARD_PREFIX, without_standard_marks
+from .json_form.values import MismatchError, contains, load
 
 JobState: TypeAlias = Literal[
     "waiting", "delayed", "blocked", "running", "done", "failed", "cancelled"
@@ -150,6 +151,8 @@ def to_arguments(payload: bytes | None) -> tuple[tuple[Any, ...] | None, dict[st
     # The lower layer can submit any payload.
     with suppress(MismatchError, TypeError, AttributeError):
         call = load(payload or b"")
+        if payload and contains(payload, STANDARD_PREFIX):
+            call = without_standard_marks(call)
         return tuple(call.get("args", ())), dict(call.get("kwargs", {}))
     return None, None
 

@@ -12,13 +12,15 @@ from collections import abc
 from enum import Enum
 from typing import Any, get_args, get_origin
 
-from .codec import Added, Codec, Deferred, Form, Opaque, Unsupported, Untyped
+from .codec import Added, Codec, Deferred, Form
 from .containers import Dictionary, Items, NamedRow, Row
 from .models import Model
 from .records import Dataclass, Field, Record
 from .reflection import read_annotations
-from .scalars import SCALARS, Convertible, Enumeration, Literals, real_class
+from .scalars import SCALARS, Convertible, Enumeration, Literals, StandardScalar
+from .standard import STANDARD_TYPES, real_class
 from .unions import Alternatives
+from .untyped import Opaque, Unsupported, Untyped
 from .values import PLAIN_TYPES
 
 # For each annotation, the class to decode to and the classes to accept.
@@ -57,7 +59,7 @@ class Scope:
 
     @property
     def _untyped(self) -> Codec:
-        return Untyped("Any", self.form.serializer)
+        return Untyped("Any", self.form)
 
     def codec(self, annotation: Any) -> Codec:
         """Returns the codec for an annotation, which may be a string or contain strings."""
@@ -67,7 +69,7 @@ class Scope:
             resolved = self._resolve(annotation)
         except (NameError, AttributeError, TypeError, SyntaxError) as error:
             problem = f"cannot be resolved ({error}); import its types outside `if TYPE_CHECKING`"
-            return Unsupported(str(annotation), self.form.serializer, problem)
+            return Unsupported(str(annotation), self.form, problem)
         return self._choose(resolved)
 
     def _resolve(self, annotation: Any) -> Any:
@@ -90,7 +92,7 @@ class Scope:
         if origin is typing.Literal:
             return Literals(arguments)
         if origin in (typing.Union, types.UnionType):
-            return Alternatives([self._choose(member) for member in arguments])
+            return Alternatives([self._choose(member) for member in arguments], self.form.role)
         if type(origin).__name__ == "TypeAliasType":
             scope = self._inside(origin, origin.__type_params__, arguments)
             return Deferred(origin.__name__, lambda: scope.codec(origin.__value__))
@@ -105,16 +107,17 @@ class Scope:
         name = cls.__name__ + (f"[{', '.join(item.name for item in items)}]" if items else "")
         first, second, *_ = [*items, self._untyped, self._untyped]
         if cls in _MAPPINGS:
-            return Dictionary(name, _MAPPINGS[cls], first, second)
+            return Dictionary(name, _MAPPINGS[cls], first, second, self.form.role)
         if cls is tuple and arguments and ... not in arguments:
             return Row(name, tuple, lambda: items)
-        return Items(name, *_COLLECTIONS[cls], first)
+        return Items(name, *_COLLECTIONS[cls], first, self.form.role)
 
     def _for_class(self, cls: Any, arguments: tuple[Any, ...]) -> Codec:
         name, serializer = cls.__name__, self.form.serializer
         if conversion := serializer.find(cls):
             return Added(cls, serializer, conversion)
-        if scalar := SCALARS.get(real_class(cls)):
+        standard = STANDARD_TYPES.get(real_class(cls))
+        if scalar := StandardScalar(standard, self.form.role) if standard else SCALARS.get(cls):
             return Convertible(scalar, serializer) if serializer else scalar
         if issubclass(cls, Enum):
             return Enumeration(name, cls)
@@ -133,7 +136,7 @@ class Scope:
             names = cls._fields
             return NamedRow(name, cls, lambda: [scope._field(cls, it) for it in names], self.form)
         problem = "cannot be rebuilt from JSON; use a dataclass, a model or the App's serializer"
-        return (Unsupported if _admits_plain_data(cls) else Opaque)(name, serializer, problem)
+        return (Unsupported if _admits_plain_data(cls) else Opaque)(name, self.form, problem)
 
     def _inside(self, owner: Any, parameters: tuple[Any, ...], arguments: tuple[Any, ...]) -> Scope:
         """Returns the scope of the body of a class or type alias."""

@@ -9,19 +9,20 @@ from typing import Any, NamedTuple
 
 from .labels import without_label
 from .serializer import Conversion, Serializer
-from .values import PLAIN_TYPES, TYPE_MARK, MismatchError, WrongTypeError, warn_of_change
+from .values import PLAIN_TYPES, TYPE_MARK, Role, WrongTypeError
 
 
 class Form(NamedTuple):
     """The settings that all codecs of a value share."""
 
     serializer: Serializer
+    role: Role
     is_tolerant: bool = False
     """Whether decoding skips unknown fields."""
 
 
 def without_type_mark(data: Any) -> Any:
-    """Returns the data that a sender's serializer has produced, or other data without its label."""
+    """Returns the value in a mark, or other data without its label."""
     is_marked = isinstance(data, dict) and TYPE_MARK in data
     return data.get("value") if is_marked else without_label(data)
 
@@ -53,20 +54,6 @@ class Codec(ABC):
         return 0
 
 
-class Untyped(Codec):
-    """Accepts every value that JSON can represent, and decodes it as plain data."""
-
-    def __init__(self, name: str, serializer: Serializer) -> None:
-        super().__init__(name)
-        self._serializer = serializer
-
-    def encode(self, value: Any) -> Any:
-        return self._serializer.encode(value)
-
-    def decode(self, data: Any) -> Any:
-        return self._serializer.decode(data)
-
-
 class Added(Codec):
     """A class that the application's serializer converts."""
 
@@ -85,31 +72,6 @@ class Added(Codec):
         if not isinstance(data, PLAIN_TYPES):
             raise WrongTypeError(data, self.name)
         return self._serializer.decode_as(self._conversion, without_type_mark(data))
-
-
-class Unsupported(Untyped):
-    """Stands for an unusable annotation, and accepts only values that need no conversion."""
-
-    def __init__(self, name: str, serializer: Serializer, problem: str) -> None:
-        super().__init__(name, serializer)
-        self._problem = problem
-
-    def encode(self, value: Any) -> Any:
-        data = super().encode(value)
-        if self._serializer.find(type(value)) is not None:
-            return data
-        if data != (list(value) if isinstance(value, tuple) else value):
-            raise MismatchError(f"has the annotation {self.name}, which {self._problem}")
-        if type(value) not in PLAIN_TYPES:
-            warn_of_change(
-                f"{type(value).__name__} will arrive as plain JSON data, because its annotation "
-                f"{self.name} {self._problem}"
-            )
-        return data
-
-
-class Opaque(Unsupported):
-    """A class, such as a database session, of which no instance can be submitted."""
 
 
 class Deferred(Codec):

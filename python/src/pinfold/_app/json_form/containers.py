@@ -6,36 +6,34 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import Any
 
-from .codec import Codec, Form, Untyped
-from .labels import IntegerKeys, has_label
+from .codec import Codec, Form
+from .fidelity import is_equal
+from .labels import UNKNOWN_KEYS, LostKeys, SortedItems, has_integer_keys, has_label, with_key_label
+from .scalars import Scalar, StandardScalar
 from .unions import Alternatives
-from .values import (
-    MismatchError,
-    WrongTypeError,
-    at,
-    check_keys,
-    load,
-    sort_items,
-    to_key,
-    warn_of_keys,
-)
+from .untyped import Untyped
+from .values import LostTypeError, MismatchError, Role, WrongTypeError, at, check_keys, load, to_key
 
 
 class Items(Codec):
     """A collection of items that have one type, stored as an array."""
 
-    def __init__(self, name: str, cls: type, accepted: tuple[type, ...], item: Codec) -> None:
+    def __init__(
+        self, name: str, cls: type, accepted: tuple[type, ...], item: Codec, role: Role
+    ) -> None:
         super().__init__(name, cls)
         self._build, self._accepted, self._item = cls, accepted, item
+        self._checks_hashes = role is Role.ARGUMENT and cls in (set, frozenset)
 
     def encode(self, value: Any) -> Any:
         if isinstance(value, (str, bytes)) or not isinstance(value, self._accepted):
             raise WrongTypeError(value, self.name)
         items: Any = value
         data = [at("[{}]", index, self._item.encode, item) for index, item in enumerate(items)]
-        if isinstance(value, set | frozenset):
-            sort_items(data)
-        return data
+        if self._checks_hashes and any(isinstance(item, list | dict) for item in data):
+            # A tuple without an annotation arrives as a list, which no set can hold.
+            self.decode(data)
+        return SortedItems(data, value) if isinstance(value, set | frozenset) else data
 
     def decode(self, data: Any) -> Any:
         if not isinstance(data, list):
@@ -44,6 +42,8 @@ class Items(Codec):
         try:
             return self._build(items)
         except TypeError:
+            if has_label(data, set) or has_label(data, frozenset):
+                raise LostTypeError("had items that only an annotation can rebuild") from None
             raise WrongTypeError(data, f"{self.name} with hashable items") from None
 
 
@@ -94,9 +94,14 @@ class NamedRow(Row):
 class Dictionary(Codec):
     """A mapping, stored as an object. A key that is not a string is stored as JSON text."""
 
-    def __init__(self, name: str, cls: type, key: Codec, item: Codec) -> None:
+    def __init__(self, name: str, cls: type, key: Codec, item: Codec, role: Role) -> None:
         super().__init__(name, cls)
         self._build, self._key, self._item = cls, key, item
+        self._is_result = role is Role.RESULT
+        self._may_change_keys = not isinstance(key, Scalar | StandardScalar | Untyped)
+        self._refuses_changed_keys = isinstance(key, Alternatives) or (
+            self._may_change_keys and role is Role.ARGUMENT
+        )
 
     def encode(self, value: Any) -> Any:
         if not isinstance(value, Mapping):
@@ -107,27 +112,38 @@ class Dictionary(Codec):
         }
         check_keys(entries, value)
         if isinstance(self._key, Untyped):
-            warn_of_keys(value)
-        elif type(value) is dict and value and all(type(key) is int for key in value):
-            return IntegerKeys(entries)
-        return entries
+            return self._key.finish_keys(entries, value)
+        if not self._is_result:
+            return entries
+        if self._may_change_keys and not all(map(self._keeps_key, value, entries)):
+            return LostKeys(entries)
+        return with_key_label(entries, value)
 
     def decode(self, data: Any) -> Any:
         if not isinstance(data, dict):
             raise WrongTypeError(data, self.name)
-        has_integers = isinstance(self._key, Untyped) and has_label(data, IntegerKeys)
+        # The values come first, so that a union tries its next member if they do not fit.
+        items = {key: at("[{!r}]", key, self._item.decode, data[key]) for key in map(str, data)}
+        if self._may_change_keys and has_label(data, LostKeys):
+            raise LostTypeError(UNKNOWN_KEYS)
+        has_integers = isinstance(self._key, Untyped) and has_integer_keys(data)
         decode_key = load if has_integers else self._decode_key
-        entries = {
-            at(" key", key, decode_key, key): at("[{!r}]", key, self._item.decode, data[key])
-            for key in map(str, data)
-        }
-        return self._build(entries)
+        try:
+            return self._build({at(" key", key, decode_key, key): items[key] for key in items})
+        except TypeError:
+            raise WrongTypeError(data, f"{self.name} with hashable keys") from None
 
     def _encode_key(self, key: Any) -> str:
         text = to_key(self._key.encode(key))
-        if isinstance(self._key, Alternatives) and self._decode_key(text) != key:
+        if self._refuses_changed_keys and not self._keeps_key(key, text):
             raise MismatchError(f"{key!r} is ambiguous, because the keys of JSON are strings")
         return text
+
+    def _keeps_key(self, key: Any, text: str) -> bool:
+        try:
+            return is_equal(key, self._decode_key(text))
+        except MismatchError:
+            return False
 
     def _decode_key(self, text: str) -> Any:
         try:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
 
 from .codec import Codec, Form
 from .fidelity import check_complete, check_unchanged, mark_unset, restore_unset, sort_sets
-from .records import check_class
+from .records import check_class, find_subclass
+from .standard import without_standard_marks
 from .unset import has_marks, without_unset
 from .values import MismatchError, dump, generic_origin, to_plain
 
@@ -20,6 +22,7 @@ class Model(Codec):
     def __init__(self, name: str, annotation: Any, pydantic: Any, form: Form) -> None:
         is_class = isinstance(annotation, type) and issubclass(annotation, pydantic.BaseModel)
         super().__init__(name, annotation if is_class else None)
+        self._pydantic, self._form = pydantic, form
         self._adapter = pydantic.TypeAdapter(annotation)
         self._validation_error = pydantic.ValidationError
         version = tuple(map(int, pydantic.VERSION.split(".")[:2]))
@@ -32,7 +35,7 @@ class Model(Codec):
     def encode(self, value: Any) -> Any:
         if self.cls is not None:
             # An instance of `Page` is also a valid `Page[Item]`, if its fields are.
-            check_class(value, generic_origin(self.cls), lambda cls: cls.model_fields)
+            check_class(value, generic_origin(self.cls), _field_names, self._form.role)
         try:
             return self._encode(value, by_alias=not self._reading)
         except MismatchError:
@@ -48,13 +51,17 @@ class Model(Codec):
         # Fail in the sender, if the receiver could not rebuild the value.
         received = self.decode(data)
         if self.cls is not None:
-            check_unchanged(value, received)
+            check_unchanged(value, received, self._form.role)
         sort_sets(value, data)
         return data
 
     def decode(self, data: Any) -> Any:
+        if self.cls and (subclass := find_subclass(data, self.cls, _field_names)):
+            return Model(self.name, subclass, self._pydantic, self._form).decode(data)
         if not has_marks(data):
             return self._validate(data, self._reading)
+        # The caller may be a version of the program in which the parameter has no annotation.
+        data = without_standard_marks(data)
         # Validators must not see unset fields, unless the defaults here would give other values.
         with suppress(MismatchError):
             value = self._validate(without_unset(data), self._reading)
@@ -86,3 +93,8 @@ class Model(Codec):
         mismatch = MismatchError(f"is not valid for {self.name}: {problems[0]['msg']}")
         mismatch.location = "".join(f".{step}" for step in problems[0]["loc"])
         raise mismatch
+
+
+def _field_names(cls: Any) -> Iterable[str]:
+    names: Iterable[str] = cls.model_fields
+    return names

@@ -5,13 +5,15 @@ from __future__ import annotations
 import dataclasses
 import inspect
 from collections.abc import Callable, Iterable
+from copy import deepcopy
 from functools import cached_property
 from typing import Any, NamedTuple
 
 from .codec import Codec, Form
-from .fidelity import check_unchanged, warn_of_subclass
+from .fidelity import check_unchanged, report_subclass
+from .labels import find_classes, has_label
 from .unset import UnsetKey
-from .values import MismatchError, WrongTypeError, at
+from .values import Labelled, MismatchError, Role, WrongTypeError, at
 
 
 class Field(NamedTuple):
@@ -28,7 +30,7 @@ class Record(Codec):
         self, name: str, cls: type, fields: Callable[[], dict[str, Field]], form: Form
     ) -> None:
         super().__init__(name, cls)
-        self._find_fields, self._is_tolerant = fields, form.is_tolerant
+        self._find_fields, self._is_tolerant, self._role = fields, form.is_tolerant, form.role
 
     @cached_property
     def _fields(self) -> dict[str, Field]:
@@ -59,16 +61,37 @@ class Record(Codec):
         return [(name, self._fields[name].codec) for name in names if name in self._fields]
 
 
-def check_class(value: object, cls: type, field_names: Callable[[Any], Iterable[str]]) -> None:
-    """Rejects a value of another class, or of a subclass whose extra fields would be lost."""
+FieldNames = Callable[[Any], Iterable[str]]
+"""Returns the names of the fields of a class."""
+
+
+def check_class(value: object, cls: type, field_names: FieldNames, role: Role) -> None:
+    """Rejects a value of another class, or of a subclass that would lose fields or its class."""
     actual = type(value)
     if not isinstance(value, cls):
         raise WrongTypeError(value, cls.__name__)
-    if actual is not cls and set(field_names(actual)) - set(field_names(cls)):
+    if actual is cls:
+        return
+    if set(field_names(actual)) - set(field_names(cls)):
         raise MismatchError(
             f"is {actual.__name__}, which has more fields than its annotation {cls.__name__}; "
             f"use the annotation {cls.__name__} | {actual.__name__}"
         )
+    if role is not Role.RESULT:
+        report_subclass(value, cls, role)
+
+
+def find_subclass(data: Any, cls: type, field_names: FieldNames) -> type | None:
+    """Returns the subclass of ``cls`` that a task has returned, if it has the same fields."""
+    if not isinstance(data, Labelled) or data.label is None or has_label(data, cls):
+        return None
+    found = find_classes(cls, data.label)
+    is_alike = len(found) == 1 and set(field_names(found[0])) == set(field_names(cls))
+    return found[0] if is_alike else None
+
+
+def _field_names(cls: Any) -> Iterable[str]:
+    return (field.name for field in dataclasses.fields(cls))
 
 
 class Dataclass(Record):
@@ -93,23 +116,31 @@ class Dataclass(Record):
         return aliases
 
     def encode(self, value: Any) -> Any:
-        check_class(value, self.cls, lambda cls: (it.name for it in dataclasses.fields(cls)))
-        data = super().encode({name: getattr(value, name) for name in self._fields})
+        check_class(value, self.cls, _field_names, self._role)
+        values = {name: getattr(value, name) for name in self._fields}
+        data = super().encode(values)
         if self._runs_own_code:
-            check_unchanged(value, self.decode(data))
-        elif type(value) is not self.cls:
-            warn_of_subclass(value, self.cls)
+            try:
+                check_unchanged(value, self.decode(data), None)
+            except MismatchError:
+                if self._role is not Role.RESULT:
+                    raise
+                # `data` lacks the labels, from which a reader rebuilds the original values.
+                check_unchanged(value, self._build(self.cls, deepcopy(values)), None)
         return data
 
     def decode(self, data: Any) -> Any:
         if type(data) is self.cls:
             # `load_call` has already rebuilt a failure.
             return data
-        values = super().decode(data)
+        cls = find_subclass(data, self.cls, _field_names) or self.cls
+        return self._build(cls, super().decode(data))
+
+    def _build(self, cls: type, values: dict[str, Any]) -> Any:
         names = [it.name for it in dataclasses.fields(self.cls) if not it.init]
         computed = {name: values.pop(name) for name in names if name in values}
         try:
-            instance = self.cls(**{self._aliases.get(it, it): values[it] for it in values})
+            instance = cls(**{self._aliases.get(it, it): values[it] for it in values})
         except Exception as error:
             raise MismatchError(f"is not a valid {self.name}: {error}") from error
         for name, value in computed.items():

@@ -3,19 +3,33 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from enum import Enum
 from typing import Any, NamedTuple
 
 from .labels import (
-    TOO_LARGE_FOR_LABELS,
+    STANDARD_LABELS,
     WITHOUT_PLAIN_FORM,
-    IntegerKeys,
-    UnlabelledAdded,
-    has_label,
+    Label,
+    check_labels_kept,
+    find_classes,
+    has_integer_keys,
     label_of,
     without_label,
 )
+from .standard import STANDARD_MARKS
 from .unset import has_marks
-from .values import TYPE_MARK, Labelled, MismatchError, at, load, to_plain
+from .values import (
+    PLAIN_TYPES,
+    TYPE_MARK,
+    Labelled,
+    MismatchError,
+    WrongTypeError,
+    at,
+    load,
+    to_member,
+    to_plain,
+)
 
 Conversions = Mapping[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]]
 """For each class, a function that converts an instance to JSON data, and its inverse."""
@@ -48,8 +62,8 @@ class Serializer:
                 raise ValueError(f"serializer has two classes with the name {cls.__name__}")
             self._by_class[cls] = self._by_name[cls.__name__] = Conversion(cls.__name__, *pair)
         self._by_label = {
-            label_of(cls).name: Conversion(cls.__name__, to_plain, decode)
-            for cls, decode in WITHOUT_PLAIN_FORM.items()
+            label_of(cls).name: Conversion(cls.__name__, to_plain, cls)
+            for cls in WITHOUT_PLAIN_FORM
         } | {label_of(cls).name: it for cls, it in self._by_class.items()}
 
     def __bool__(self) -> bool:
@@ -82,7 +96,7 @@ class Serializer:
         return self.encode(_apply(conversion.encode, value, problem))
 
     def decode(self, data: Any) -> Any:
-        """Rebuilds the instances of added classes in plain JSON data, and removes all marks."""
+        """Rebuilds the values that the marks and labels in JSON data name."""
         return self._rebuild(data) if isinstance(data, Labelled) or has_marks(data) else data
 
     def decode_as(self, conversion: Conversion, data: Any) -> Any:
@@ -90,23 +104,45 @@ class Serializer:
         return _apply(conversion.decode, self.decode(data), f"is not a valid {conversion.name}")
 
     def _rebuild(self, data: Any) -> Any:
-        label = data.label if isinstance(data, Labelled) else None
-        is_marked = isinstance(data, dict) and TYPE_MARK in data
-        if label == label_of(UnlabelledAdded) and isinstance(data, str | list | dict):
-            raise MismatchError(f"needs an annotation, because {TOO_LARGE_FOR_LABELS}")
-        if label is not None and label.name in self._by_label and not is_marked:
-            return self.decode_as(self._by_label[label.name], without_label(data))
+        if isinstance(data, dict) and TYPE_MARK in data:
+            return self._rebuild_marked(data)
+        if isinstance(data, Labelled) and (label := data.label) is not None:
+            check_labels_kept(data)
+            if label.name in self._by_label:
+                return self.decode_as(self._by_label[label.name], without_label(data))
+            if (member := _find_member(label, without_label(data))) is not None:
+                return member
+            if label in STANDARD_LABELS and not isinstance(data, dict | list):
+                return STANDARD_LABELS[label].read(without_label(data))
         if isinstance(data, list):
             return [at("[{}]", index, self._rebuild, item) for index, item in enumerate(data)]
         if not isinstance(data, dict):
             return without_label(data)
-        if not is_marked:
-            to_key = load if has_label(data, IntegerKeys) else str
-            return {to_key(key): at("[{!r}]", key, self._rebuild, data[key]) for key in data}
+        to_key = load if has_integer_keys(data) else str
+        return {to_key(key): at("[{!r}]", key, self._rebuild, data[key]) for key in data}
+
+    def _rebuild_marked(self, data: dict[str, Any]) -> Any:
         name = str(data[TYPE_MARK])
+        if name in STANDARD_MARKS:
+            return STANDARD_MARKS[name].read(data.get("value"), data.get("zone"))
         if name not in self._by_name:
             raise MismatchError(f"has the type {name}, which the App's serializer does not define")
         return self.decode_as(self._by_name[name], data.get("value"))
+
+
+def _find_member(label: Label, data: Any) -> Enum | None:
+    """Returns the member of the enum that has ``label``, unless the program lacks that member."""
+    members = []
+    for cls in () if label in STANDARD_LABELS else find_classes(Enum, label):
+        with suppress(WrongTypeError):
+            members.append(to_member(cls, data))
+    if len(members) <= 1:
+        return members[0] if members else None
+    if all(isinstance(member, PLAIN_TYPES) for member in members):
+        # The plain value equals each of them.
+        return None
+    names = " or ".join(type(member).__qualname__ for member in members)
+    raise MismatchError(f"needs an annotation, because it can be a member of {names}")
 
 
 def _apply(function: Callable[[Any], Any], value: Any, problem: str) -> Any:

@@ -13,20 +13,22 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from ..._recipes.tasks.failure import Declined, Fatal
-from .codec import Codec, Form, Opaque, Unsupported, Untyped
+from .codec import Codec, Form
 from .failures import load_call
-from .fidelity import find_ignored_field, warn_of_unset_fields
+from .fidelity import find_ignored_field
 from .labels import OUTPUT_PLACE, dump_labelled, dump_unlabelled, load_result, with_labels
 from .output import Output, take_outputs
 from .parameters import POSITIONAL, SUPPLIED, Layout, accepts_keywords, find_layouts
 from .reflection import read_signature
 from .serializer import NO_CONVERSIONS, Serializer
 from .unset import dump_marked, load_marked
+from .untyped import Opaque, Unsupported, Untyped, relies_on_labels
 from .values import (
     Labelled,
     MismatchError,
     OmittedFieldError,
     OutputError,
+    Role,
     at,
     checked,
     dump,
@@ -79,19 +81,21 @@ class Signature:
     ) -> None:
         self._task, self._function = task, function
         self._serializer, self._is_defined = serializer, is_defined
+        # The handler of a remote task may have annotations that this program does not know.
+        self._role = Role.ARGUMENT if is_defined else Role.PLAIN
         original = inspect.unwrap(getattr(function, "func", function))
         self._names = getattr(original, "__globals__", {}), _enclosing_names(original)
 
-    def _codec(self, annotation: Any, is_tolerant: bool = False) -> Codec:
+    def _codec(self, annotation: Any, role: Role, is_tolerant: bool = False) -> Codec:
         # The codecs are imported on first use, which keeps `import pinfold` fast.
         from .annotations import Scope
 
-        return Scope(*self._names, Form(self._serializer, is_tolerant)).codec(annotation)
+        return Scope(*self._names, Form(self._serializer, role, is_tolerant)).codec(annotation)
 
     @cached_property
     def _layouts(self) -> list[Layout]:
         def rank(parameter: Parameter) -> int:
-            codec = self._codec(parameter.annotation)
+            codec = self._codec(parameter.annotation, self._role)
             if isinstance(codec, Opaque):
                 return SUPPLIED
             return isinstance(codec, Untyped) + isinstance(codec, Unsupported)
@@ -105,11 +109,12 @@ class Signature:
 
     @cached_property
     def _parameters(self) -> dict[str, Codec]:
-        return {name: self._codec(it) for name, it in self._annotations.items()}
+        return {name: self._codec(it, self._role) for name, it in self._annotations.items()}
 
     @cached_property
     def _newer_parameters(self) -> dict[str, Codec]:
-        return {name: self._codec(it, is_tolerant=True) for name, it in self._annotations.items()}
+        annotations = self._annotations.items()
+        return {name: self._codec(it, self._role, is_tolerant=True) for name, it in annotations}
 
     @cached_property
     def _positional(self) -> list[Parameter] | None:
@@ -125,13 +130,13 @@ class Signature:
 
     @cached_property
     def _result(self) -> Codec:
-        return self._codec(read_signature(self._function).return_annotation)
+        return self._codec(read_signature(self._function).return_annotation, Role.RESULT)
 
     @cached_property
     def _newer_result(self) -> Codec:
         """The codec for a result to which a later version of the task has added fields."""
         annotation = read_signature(self._function).return_annotation
-        return self._codec(annotation, is_tolerant=True)
+        return self._codec(annotation, Role.RESULT, is_tolerant=True)
 
     def bind(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> inspect.BoundArguments:
         """Binds arguments to the parameters. Raises :class:`TypeError` if they do not fit."""
@@ -243,13 +248,16 @@ class Signature:
         return result
 
     def _dump_result(self, value: Any) -> bytes:
+        relies_on_labels.set(False)
         data = self._encode_result(value)
         if data is value and type(value) in (type(None), bool, int, float, str):
             return dump(data)
-        labelled = dump_labelled(with_labels(value, data, self._serializer.added_class))
+        classes: set[type] = set()
+        labelled = dump_labelled(with_labels(value, data, self._serializer.added_class, classes))
         if len(labelled) <= MAX_PAYLOAD_BYTES:
             return labelled
-        return dump_unlabelled(data, labelled, self._serializer.added_classes)
+        added = self._serializer.added_classes
+        return dump_unlabelled(data, classes, added, is_untyped=relies_on_labels.get())
 
     def _encode_result(self, value: Any) -> Any:
         try:
@@ -340,14 +348,9 @@ class Signature:
         else:
             convert = getattr(codec, direction)
         try:
-            converted = checked(_for_kind(parameter, convert), value)
+            return checked(_for_kind(parameter, convert), value)
         except MismatchError as error:
             raise TypeError(self._describe(error, f"argument {parameter.name}")) from None
-        # The handler of a remote task may have an annotation that this program does not know.
-        is_plain_object = type(converted) is dict and type(codec) is Untyped and self._is_defined
-        if is_plain_object and self._serializer.find(type(value)) is None:
-            warn_of_unset_fields(value, f"task {self._task}: argument {parameter.name}")
-        return converted
 
     def _describe(self, error: MismatchError, subject: str) -> str:
         return f"task {self._task}: {error.describe(subject)}"

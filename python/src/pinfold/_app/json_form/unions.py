@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from .codec import Codec
-from .fidelity import count_changed_classes
+from .fidelity import count_changed_classes, has_same_classes
 from .labels import TOO_LARGE_FOR_LABELS, Tag, has_label, is_tagged, lacks_labels, without_label
 from .scalars import SCALARS
-from .values import Labelled, MismatchError, OmittedFieldError, WrongTypeError, to_plain
+from .values import (
+    Labelled,
+    LostTypeError,
+    MismatchError,
+    OmittedFieldError,
+    Role,
+    WrongTypeError,
+    to_plain,
+)
 
 
 class Alternatives(Codec):
@@ -22,21 +32,26 @@ class Alternatives(Codec):
     A result was stored for another annotation, so its labels choose the member.
     """
 
-    def __init__(self, members: list[Codec]) -> None:
+    def __init__(self, members: list[Codec], role: Role) -> None:
         super().__init__(" | ".join(member.name for member in members))
-        self._members = members
+        self._members, self._role = members, role
         self._tags: dict[Codec, str] = {}
         for member in dict.fromkeys(members):
             namesakes = sum(it.name == member.name for it in self._tags)
             self._tags[member] = f"{member.name}#{namesakes + 1}" if namesakes else member.name
         self._primitives = {it.cls for it in members} & {type(None), bool, int, float, str}
+        counts = Counter(it.cls for it in self._tags)
+        self._shared = {cls for cls, count in counts.items() if count > 1}
 
     def encode(self, value: Any) -> Any:
         if type(value) in self._primitives:
             return to_plain(value)
         members = sorted(self._members, key=lambda member: member.cls is not type(value))
-        member, data = next(self._fitting(members, value, lambda member: member.encode(value)))
+        fitting = self._fitting(members, value, lambda member: member.encode(value))
+        member, data = next(fitting)
         is_optional = len(members) == 2 and type(None) in self._primitives
+        if not is_optional and (member.cls is not type(value) or member.cls in self._shared):
+            member, data = _most_exact(value, [(member, data), *fitting])
         if not is_tagged(data) and (
             (is_optional and data is not None) or self._chooses(member, data)
         ):
@@ -53,7 +68,13 @@ class Alternatives(Codec):
         return self._decode_plain(data)[1]
 
     def _chooses(self, member: Codec, data: Any) -> bool:
-        chosen = self._decode_plain(data)[0]
+        try:
+            chosen = self._decode_plain(data)[0]
+        except MismatchError:
+            if self._role is not Role.RESULT:
+                raise
+            # The reader reports the mismatch, unless the labels resolve it.
+            return False
         return chosen is member or (chosen.cls in self._primitives and chosen.cls is member.cls)
 
     def _decode_plain(self, data: Any) -> tuple[Codec, Any]:
@@ -89,11 +110,14 @@ class Alternatives(Codec):
 
         Raises :class:`MismatchError` if there is none.
         """
-        errors = []
-        for member in members:
+        errors: list[MismatchError] = []
+        for index, member in enumerate(members):
             try:
                 yield member, convert(member)
             except MismatchError as error:
+                if isinstance(error, LostTypeError) and len(errors) == index:
+                    # This is the value's member. A later one would accept it as plain data.
+                    raise
                 errors.append(error)
         if len(errors) < len(members):
             return
@@ -102,3 +126,16 @@ class Alternatives(Codec):
         if len(specific) == 1 or (specific and isinstance(specific[0], OmittedFieldError)):
             raise specific[0]
         raise WrongTypeError(value, self.name)
+
+
+def _most_exact(value: Any, fitting: list[tuple[Codec, Any]]) -> tuple[Codec, Any]:
+    """Prefers a member that keeps every class. For example, ``list[float]`` also accepts ints."""
+    if len(fitting) == 1:
+        return fitting[0]
+    for member, data in fitting:
+        with suppress(MismatchError):
+            if has_same_classes(value, member.decode(data)):
+                return member, data
+    # A member without a class, such as `Any`, converts nothing to a class that the value lacks.
+    bases = (it for it in fitting if isinstance(value, it[0].cls or object))
+    return next(bases, fitting[0])

@@ -1,0 +1,137 @@
+"""Codecs for the values whose annotation is missing, open or unusable."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterable, Mapping
+from contextvars import ContextVar
+from datetime import timedelta
+from enum import Enum
+from typing import Any
+
+from .codec import Codec, Form
+from .labels import UntypedFields, with_key_label
+from .standard import find_standard
+from .values import (
+    PLAIN_TYPES,
+    UNCONVERTED,
+    ChangeError,
+    MismatchError,
+    Role,
+    is_model,
+    report_keys,
+    to_entries,
+    to_plain,
+)
+
+relies_on_labels = ContextVar("pinfold_relies_on_labels", default=False)
+"""Is set when a result has a part that its return annotation cannot rebuild."""
+
+
+class Untyped(Codec):
+    """Accepts JSON data, the standard scalar types and the classes that the serializer adds."""
+
+    def __init__(self, name: str, form: Form) -> None:
+        super().__init__(name)
+        self._serializer, self._role = form.serializer, form.role
+        self._has_added_classes = bool(form.serializer)
+        self._is_plain, self._is_argument = form.role is Role.PLAIN, form.role is Role.ARGUMENT
+
+    def encode(self, value: Any) -> Any:
+        return self._encode(value)
+
+    def decode(self, data: Any) -> Any:
+        return self._serializer.decode(data)
+
+    def finish_keys(self, entries: dict[str, Any], keys: Iterable[Any]) -> dict[str, Any]:
+        """Checks or labels ``entries``, the JSON form of a mapping whose keys have this codec."""
+        if self._is_argument or self._is_plain:
+            report_keys(keys, self._role)
+            return entries
+        labelled = with_key_label(entries, keys)
+        if labelled is not entries:
+            relies_on_labels.set(True)
+        return labelled
+
+    def _encode(self, value: Any) -> Any:
+        cls = type(value)
+        if self._has_added_classes and self._serializer.find(cls) is not None:
+            return self._serializer.encode(value)
+        if cls in UNCONVERTED:
+            return value
+        if self._is_plain:
+            return self._serializer.encode(value)
+        if cls is list or cls is float or cls is tuple:
+            return to_plain(value, self._encode)
+        if cls is not dict and isinstance(value, Enum):
+            return self._encode_member(value)
+        if cls is dict or isinstance(value, Mapping):
+            return self.finish_keys(to_entries(value, self._encode), value)
+        if isinstance(value, PLAIN_TYPES):
+            return to_plain(value, self._encode)
+        return self._encode_argument(value) if self._is_argument else self._encode_result(value)
+
+    def _encode_member(self, member: Enum) -> Any:
+        data = to_plain(member)
+        # A member of a `StrEnum` or an `IntEnum` equals its value.
+        if not isinstance(member, PLAIN_TYPES) or member != member.value:
+            if self._is_argument:
+                raise _needs_annotation(member)
+            relies_on_labels.set(True)
+        return data
+
+    def _encode_argument(self, value: Any) -> Any:
+        if _is_dataclass(value) or is_model(value):
+            raise _needs_annotation(value)
+        if (standard := find_standard(type(value))) is not None:
+            return standard.write_argument(value, is_annotated=False)
+        return to_plain(value)
+
+    def _encode_result(self, value: Any) -> Any:
+        if _is_dataclass(value):
+            return UntypedFields(to_plain(value, self._encode))
+        if (standard := find_standard(type(value))) is None:
+            return to_plain(value)
+        relies_on_labels.set(True)
+        # `write` refuses to round a duration of centuries, which must not fail a job.
+        return to_plain(value) if isinstance(value, timedelta) else standard.write(value)
+
+
+class Unsupported(Untyped):
+    """Stands for an unusable annotation, and accepts only values that need no conversion."""
+
+    def __init__(self, name: str, form: Form, problem: str) -> None:
+        super().__init__(name, form)
+        self._problem = problem
+
+    def encode(self, value: Any) -> Any:
+        try:
+            data = self._encode(value)
+        except ChangeError:
+            raise self._refusal() from None
+        if self._serializer.find(type(value)) is not None:
+            return data
+        if data != (list(value) if isinstance(value, tuple) else value):
+            raise self._refusal()
+        if type(value) not in PLAIN_TYPES and self._role is not Role.RESULT:
+            self._role.report_change(
+                f"{type(value).__name__} arrives as plain JSON data, because its annotation "
+                f"{self.name} {self._problem}"
+            )
+        return data
+
+    def _refusal(self) -> MismatchError:
+        return MismatchError(f"has the annotation {self.name}, which {self._problem}")
+
+
+class Opaque(Unsupported):
+    """A class, such as a database session, of which no instance can be submitted."""
+
+
+def _is_dataclass(value: object) -> bool:
+    return dataclasses.is_dataclass(value) and not isinstance(value, type)
+
+
+def _needs_annotation(value: object) -> ChangeError:
+    name = type(value).__name__
+    return ChangeError(f"would arrive as plain JSON data; use the annotation {name}")
