@@ -1,0 +1,131 @@
+"""Tests that each generated value arrives equal and with its class, or is refused.
+
+``PINFOLD_VALUE_SEEDS=0..100000`` runs more seeds.
+"""
+
+import dataclasses
+import os
+import re
+from collections import deque
+from collections.abc import Callable
+from datetime import datetime
+from decimal import Decimal
+from random import Random
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import pydantic
+import pytest
+from generated_values import CONVERSIONS, Shape, generate_shape
+from test_round_trip import signature_for
+
+import pinfold
+from pinfold._app.json_form.serializer import Serializer
+from pinfold._app.json_form.signature import Signature
+
+pytestmark = pytest.mark.filterwarnings("error")
+
+SEEDS = range(*map(int, os.environ.get("PINFOLD_VALUE_SEEDS", "0..2000").split("..")))
+
+# A union reports only its members if none of them can store a value.
+NO_JSON_FORM = re.compile(r"JSON cannot represent|is reserved|same string|ambiguous|must be .* \| ")
+
+# Without an exact annotation, an instance of a subclass may arrive as the equal value of its base.
+CHANGES: list[tuple[type, type]] = [(it, it) for it in (int, float, str, dict, Decimal, datetime)]
+# Each of these is also accepted for an annotation that names the other.
+CHANGES += [(tuple, list), (set, frozenset), (frozenset, set)]
+
+
+@dataclasses.dataclass
+class Comparison:
+    """Asserts that a value has arrived, apart from the changes that the manual allows."""
+
+    is_exact: bool
+    is_result: bool
+
+    def check(self, sent: Any, received: Any) -> None:
+        if type(received) is not type(sent):
+            assert self._may_become(sent, type(received)), f"{sent!r} became {received!r}"
+        if isinstance(sent, pydantic.BaseModel):
+            assert received == (sent.model_dump(mode="json") if type(received) is dict else sent)
+        elif dataclasses.is_dataclass(sent):
+            self.check(vars(sent), received if type(received) is dict else vars(received))
+        elif isinstance(sent, dict):
+            self._check_each(sent.keys(), received.keys())
+            self._check_each(sent.values(), received.values())
+        elif isinstance(sent, list | tuple | deque):
+            self._check_each(sent, received)
+        elif isinstance(sent, set | frozenset):
+            assert len(received) == len(sent)
+            for item in sent:
+                assert any(self._has_arrived(item, it) for it in received), f"{item!r} is missing"
+        elif isinstance(sent, datetime):
+            assert received.isoformat() == sent.isoformat()
+            if isinstance(sent.tzinfo, ZoneInfo) and not self.is_result:
+                assert received.tzinfo is sent.tzinfo
+        else:
+            assert received == sent
+            assert not isinstance(sent, Decimal) or str(received) == str(sent)
+
+    def _check_each(self, sent: Any, received: Any) -> None:
+        for pair in zip(sent, received, strict=True):
+            self.check(*pair)
+
+    def _has_arrived(self, sent: Any, received: Any) -> bool:
+        try:
+            self.check(sent, received)
+        except AssertionError:
+            return False
+        return True
+
+    def _may_become(self, sent: Any, cls: type) -> bool:
+        if self.is_exact or type(sent) is bool:
+            return False
+        if dataclasses.is_dataclass(sent) or isinstance(sent, pydantic.BaseModel):
+            return self.is_result and cls is dict
+        return any(isinstance(sent, base) and cls is other for base, other in CHANGES)
+
+
+def check_argument(signature: Signature, shape: Shape, value: Any) -> bool:
+    try:
+        payload = signature.encode_call((value,), {})
+    except TypeError:
+        if shape.is_exact:
+            raise
+        return False
+    [received] = signature.decode_call(payload).args
+    Comparison(shape.is_exact, is_result=False).check(value, received)
+    return True
+
+
+def check_result(signature: Signature, shape: Shape, value: Any) -> bool:
+    try:
+        result = signature.encode_result(value)
+    except pinfold.Fatal as error:
+        # The work is done, so only a value that has no JSON form may fail its job.
+        if shape.is_exact or not NO_JSON_FORM.search(str(error)):
+            raise
+        return False
+    try:
+        received = signature.decode_result(result)
+    except TypeError:
+        if shape.is_exact:
+            raise
+        return False
+    Comparison(shape.is_exact, is_result=True).check(value, received)
+    return True
+
+
+@pytest.mark.parametrize("check", [check_argument, check_result])
+def test_value_arrives_or_is_refused(check: Callable[[Signature, Shape, Any], bool]) -> None:
+    arrived = 0
+    for seed in SEEDS:
+        random = Random(seed)
+        shape = generate_shape(random)
+        value = shape.draw(random)
+        try:
+            arrived += check(signature_for(shape.annotation, Serializer(CONVERSIONS)), shape, value)
+        except Exception as error:
+            raise AssertionError(f"seed {seed}: {value!r} as {shape.annotation}") from error
+    # Refusing every value would also be correct.
+    assert arrived >= len(SEEDS) // 2
