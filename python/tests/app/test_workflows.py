@@ -90,7 +90,7 @@ def test_outputs_are_nested_and_converted(app: pinfold.App, running: Mode) -> No
         expected = Order(date(2030, 1, 2), {"a/b~0": (1, 1), "": (2, None)})
         assert job.result() == repr((expected, (1,), {"3": [None, 1]}))
         many = number.submit_many([(one.output,), (5,), ([day.output],)])
-        assert [job.result() for job in many] == [1, 5, ["2030-01-02"]]
+        assert [job.result() for job in many] == [1, 5, [date(2030, 1, 2)]]
 
 
 def test_data_cannot_pose_as_an_output(app: pinfold.App, running: Mode) -> None:
