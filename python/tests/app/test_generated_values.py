@@ -31,9 +31,10 @@ SEEDS = range(*map(int, os.environ.get("PINFOLD_VALUE_SEEDS", "0..2000").split("
 NO_JSON_FORM = re.compile(r"JSON cannot represent|is reserved|same string|ambiguous|must be .* \| ")
 
 # Without an exact annotation, an instance of a subclass may arrive as the equal value of its base.
-CHANGES: list[tuple[type, type]] = [(it, it) for it in (int, float, str, dict, Decimal, datetime)]
-# Each of these is also accepted for an annotation that names the other.
-CHANGES += [(tuple, list), (set, frozenset), (frozenset, set)]
+BASES = (int, float, str, tuple, dict, Decimal, datetime)
+CHANGES: list[tuple[type, type]] = [(base, base) for base in BASES]
+# An annotation that names the second class also accepts the first.
+CHANGES += [(int, float), (tuple, list), (set, frozenset), (frozenset, set)]
 
 
 @dataclasses.dataclass
