@@ -104,8 +104,9 @@ class Job(Generic[R_co]):
 
         The value arrives as if it had been submitted directly, even if the annotations differ. A
         union receives the member with the name of the returned class, or else the first that fits.
-        Without an annotation, the receiver gets plain JSON data, except that added types, bytes,
-        sets, deques and annotated integer keys are restored.
+        Without an annotation, a dataclass or a model arrives as plain JSON data, and keys that are
+        neither strings nor integers fail the job. Standard scalars, imported enums, added types,
+        sets, deques and integer keys are restored.
 
         A type that lacks one of the result's fields receives the value without it, but only after
         every worker has declined the job, or if the arguments exceed 500,000 bytes.
