@@ -1,16 +1,13 @@
 //! `pinfold queue purge`, which deletes jobs in bulk.
 
 use clap::Args;
-use pinfold_recipes::internal::inspect::{JobReader, JobState};
+use pinfold_recipes::internal::inspect::JobState;
 use pinfold_recipes::{PurgeOptions, TaskQueue, TaskState};
 
 use super::selection::Filters;
 use super::{QueueSession, print, with_client};
 use crate::commands::Failure;
 use crate::output::Progress;
-
-/// The largest backlog that is read a second time to count the jobs that are not due.
-const MAX_COUNTED_JOBS: u64 = 1_000;
 
 /// A value of `--state`: a kind of record, or a part of one that an App distinguishes.
 #[derive(Clone, Copy, Debug)]
@@ -20,7 +17,7 @@ enum State {
 }
 
 const STATES: [(&str, State); 10] = [
-    ("waiting", State::Task(TaskState::Waiting)),
+    ("waiting", State::Job(JobState::Waiting)),
     ("due", State::Job(JobState::Waiting)),
     ("delayed", State::Job(JobState::Delayed)),
     ("blocked", State::Job(JobState::Blocked)),
@@ -37,9 +34,9 @@ const STATES: [(&str, State); 10] = [
 pub(crate) struct Purge {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the jobs in one of these states: due, delayed, blocked, running, done, failed or
-    /// cancelled. `waiting` selects the first three, `assigned` all jobs that workers hold, and
-    /// `dead` the last two. Separate several states with commas.
+    /// Selects the jobs in one of these states: waiting, delayed, blocked, running, done, failed or
+    /// cancelled. `due` is a synonym of `waiting`. `assigned` selects all jobs that workers hold,
+    /// and `dead` the last two states. Separate several states with commas.
     #[arg(long = "state", value_name = "STATE", value_delimiter = ',', value_parser = parse_state)]
     #[arg(default_value = "waiting")]
     states: Vec<State>,
@@ -68,9 +65,6 @@ pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
     }
     with_client(session, root, async |client| {
         let queue = TaskQueue::new(client.clone(), root);
-        if task_states.contains(&TaskState::Waiting) {
-            warn_of_jobs_not_due(&queue, filters, &job_states).await;
-        }
         let options = PurgeOptions::from(filters.select_for_deletion(&queue, job_states).await?);
         let options = options.states(task_states).dry_run(*dry_run);
         let progress = Progress::timing(if *dry_run { "counting jobs" } else { "purging jobs" });
@@ -86,52 +80,6 @@ pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
         Ok(0)
     })
     .await
-}
-
-/// Warns if `--state waiting` selects jobs that `queue counts` and the console do not call waiting.
-/// The user has asked for the states in `named`, so those need no warning.
-async fn warn_of_jobs_not_due(queue: &TaskQueue, filters: &Filters, named: &[JobState]) {
-    let mut implied = vec![JobState::Delayed, JobState::Blocked];
-    implied.retain(|state| !named.contains(state));
-    if implied.is_empty() {
-        return;
-    }
-    let included = match describe_jobs(queue, filters, implied).await {
-        Some(counts) if counts.is_empty() => return,
-        Some(counts) => counts.join(" and "),
-        None => "any delayed and blocked jobs".to_owned(),
-    };
-    crate::print_error(format_args!(
-        "warning: --state waiting, the default, includes {included}; --state due leaves such jobs \
-         out"
-    ));
-}
-
-/// Returns a text such as `2 delayed jobs` for each of `states` that has selected jobs.
-///
-/// Returns `None` if the backlog is large or cannot be read, because a purge must not stall or fail
-/// for the sake of its warning.
-async fn describe_jobs(
-    queue: &TaskQueue,
-    filters: &Filters,
-    states: Vec<JobState>,
-) -> Option<Vec<String>> {
-    if queue.counts().await.ok()?.waiting > MAX_COUNTED_JOBS {
-        return None;
-    }
-    let selection = filters.select_for_deletion(queue, states).await.ok()?;
-    let reader = JobReader::open(queue).await.ok()?;
-    let by_task = reader.counts_by_function(&selection).await.ok()?;
-    let mut texts = Vec::new();
-    for (state, name) in JobState::all() {
-        let count: u64 = by_task.values().filter_map(|counts| counts.get(&state)).sum();
-        match count {
-            0 => {}
-            1 => texts.push(format!("1 {name} job")),
-            _ => texts.push(format!("{count} {name} jobs")),
-        }
-    }
-    Some(texts)
 }
 
 fn parse_state(name: &str) -> Result<State, String> {

@@ -43,19 +43,18 @@ fn queue_with_only_a_schedule_causes_no_warning() {
 }
 
 #[test]
-fn purge_warns_of_the_selected_jobs_that_are_not_due() {
+fn purge_keeps_delayed_and_blocked_jobs_unless_they_are_named() {
     let server = server();
     for flags in ["a", "b --delay 1h", "c --delay 1h", "c --after t-0000000000"] {
         warnings(&server, &format!("submit /q x --name {flags}"));
     }
-    for flags in ["--name a", "--state due", "--state delayed", "--state waiting,delayed,blocked"] {
-        assert_eq!(warnings(&server, &format!("purge /q --dry-run {flags}")), "", "{flags}");
+    let purge = |flags: &[&str]| stdout_of(&server, &[&["queue", "purge", "/q"], flags].concat());
+    for state in ["waiting", "due"] {
+        assert_eq!(purge(&["--dry-run", "--state", state]), "would purge 1 job\n");
     }
-    assert_eq!(stdout_of(&server, &["queue", "purge", "/q", "--dry-run"]), "would purge 4 jobs\n");
-    for line in ["purge /q --dry-run", "purge /q --state waiting"] {
-        let logged = warnings(&server, line);
-        assert!(logged.contains("2 delayed jobs and 1 blocked job; --state due"), "{logged}");
-    }
+    assert_eq!(purge(&["--dry-run", "--state", "waiting,delayed,blocked"]), "would purge 4 jobs\n");
+    assert_eq!(purge(&[]), "purged 1 job\n");
+    assert_eq!(purge(&["--state", "delayed"]), "purged 2 jobs\n");
 }
 
 #[test]

@@ -121,7 +121,7 @@ fn bulk_commands_leave_other_names_and_states_alone() {
     assert_eq!(succeed(&server, "run-now /q --name mail"), "ended the delays of 2 jobs");
     assert_eq!(queue(&server, &format!("run-now /q {} {}", mail.1, other.1)).0, 1);
     assert_eq!(succeed(&server, "purge /q --name other --state failed"), "purged 0 jobs");
-    assert_eq!(succeed(&server, "purge /q --name other --dry-run"), "would purge 2 jobs");
+    assert_eq!(succeed(&server, "purge /q --name other --dry-run"), "would purge 1 job");
     assert_eq!(succeed(&server, "purge /q --name other --state due,cancelled"), "purged 2 jobs");
     assert_eq!(succeed(&server, "purge /q --state delayed"), "purged 1 job");
     assert_eq!(object(&server, "counts /q")["waiting"], 3);
