@@ -26,6 +26,8 @@ pub(crate) const MISSED_AFTER_MS: i64 = 60_000;
 
 /// The names of the fields of a cron expression.
 const FIELDS: [&str; 5] = ["minute", "hour", "day of month", "month", "day of week"];
+/// The number of values of each field.
+const FIELD_SIZES: [u32; 5] = [60, 24, 31, 12, 7];
 const HOUR: usize = 1;
 const DAY_OF_MONTH: usize = 2;
 const DAY_OF_WEEK: usize = 4;
@@ -124,7 +126,11 @@ impl Timing {
 
     /// Returns an error if the timing is invalid or has no due time after `now`.
     pub(crate) fn check(&self, now: i64) -> Result<(), Error> {
-        if self.due_times(now)?.after(now).is_some() {
+        let times = self.due_times(now)?;
+        if let Timing::Cron { cron, .. } = self {
+            check_steps(cron)?;
+        }
+        if times.after(now).is_some() {
             return Ok(());
         }
         Err(invalid_argument(match self {
@@ -132,6 +138,21 @@ impl Timing {
             Timing::Every { every_ms } => format!("every_ms is {every_ms}, which is never due"),
         }))
     }
+}
+
+/// Rejects a step that exceeds the size of its field, and so would not give the interval that it
+/// suggests. [`parse`] accepts such a step, so that stored schedules still run.
+fn check_steps(cron: &str) -> Result<(), Error> {
+    for ((field, name), size) in cron.split_whitespace().zip(FIELDS).zip(FIELD_SIZES) {
+        let mut steps = field.split(',').filter_map(|item| item.split_once('/')?.1.parse().ok());
+        if let Some(step) = steps.find(|step: &u32| *step > size) {
+            return Err(invalid_argument(format!(
+                "cron {cron:?}: the step {step} exceeds the {size} values of the {name} field; \
+                 for such an interval, use every instead of cron"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Looks up a time zone in the system's database, and then in the bundled one. The system's data

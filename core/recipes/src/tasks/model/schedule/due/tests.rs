@@ -29,6 +29,18 @@ fn error_message(timing: &Timing) -> String {
 }
 
 #[test]
+fn step_beyond_its_field_is_rejected_only_in_a_new_schedule() {
+    for text in ["*/90 * * * *", "0 */48 * * *", "5,0-59/61 * * * *", "0 0 1 */13 *"] {
+        let error = cron(text, "UTC").check(0).expect_err(text);
+        assert!(error.message().contains("use every"), "{error}");
+        cron(text, "UTC").due_times(0).expect("a stored schedule still runs");
+    }
+    for text in ["*/60 * * * *", "0 */24 * * *", "0 0 */31 */12 */7", "@daily"] {
+        cron(text, "UTC").check(0).expect(text);
+    }
+}
+
+#[test]
 fn spring_forward_does_not_skip_a_day() {
     let berlin = |text| cron(text, "Europe/Berlin");
     let spring = "2026-03-28T12:00:00Z";
