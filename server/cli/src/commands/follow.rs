@@ -27,7 +27,7 @@ use super::text::{self, write_stdout};
 use super::znodes::child;
 use super::znodes::copy::{
     Access, ChangedJobs, FoundTree, Tree, check_acls, chroot, include_skips, is_system,
-    keep_copyable, read_tree,
+    keep_copyable, keep_due_times, read_tree,
 };
 use crate::output::Progress;
 
@@ -245,7 +245,7 @@ impl Mirror {
             } else {
                 postponed.clear();
             }
-            self.target.update(without_stats(found), &deleted).await?;
+            self.target.update(to_copy(found), &deleted).await?;
 
             if next.is_none() {
                 next = watch.next().await;
@@ -316,7 +316,7 @@ impl Mirror {
         // the loss on the target.
         self.history.replace(&self.source, &source).await?;
 
-        let mut source = without_stats(source);
+        let mut source = to_copy(source);
         let warning = include_skips(&mut source);
         if self.target.known.is_empty() {
             check_acls(&self.target.client, &source).await?;
@@ -350,8 +350,11 @@ impl Mirror {
     }
 }
 
-fn without_stats(tree: FoundTree) -> Tree {
-    tree.into_iter().map(|(path, found)| (path, found.znode)).collect()
+/// Returns the znodes that the target must have for those of the source.
+fn to_copy(source: FoundTree) -> Tree {
+    let mut tree = source.into_iter().map(|(path, found)| (path, found.znode)).collect();
+    keep_due_times(&mut tree);
+    tree
 }
 
 /// Returns the name of a top-level znode that does not belong to the servers, if there is one.

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub(in crate::commands) use access::{Access, check_acls};
 use bytes::Bytes;
 pub(in crate::commands) use counters::{MAX_SEQUENCE, include_skips, too_large_counter};
-pub(in crate::commands) use jobs::ChangedJobs;
+pub(in crate::commands) use jobs::{ChangedJobs, keep_due_times};
 use pinfold_client::{Acl, Client};
 pub(in crate::commands) use plan::{Plan, ZnodeWrite};
 pub(in crate::commands) use read::{

@@ -10,7 +10,8 @@ use pinfold_recipes::next_sequence;
 
 use super::copy::{
     Access, ChangedJobs, Found, FoundTree, MAX_SEQUENCE, Plan, Tree, Znode, batches, check_acls,
-    failure_at, include_skips, list_tree, parent, read_listed, read_paths, too_large_counter,
+    failure_at, include_skips, keep_due_times, list_tree, parent, read_listed, read_paths,
+    too_large_counter,
 };
 use super::export_format::{Formatter, read_export};
 use super::{BATCH_SIZE, child, reject_masked_acl, run_at_path, text};
@@ -125,6 +126,7 @@ pub(super) async fn import(arguments: &Import) -> Result<u8, Failure> {
             relative => (child(root, relative), znode),
         };
         let mut znodes: Tree = exported.into_iter().map(absolute).collect();
+        keep_due_times(&mut znodes);
         if let Some(warning) = include_skips(&mut znodes) {
             crate::print_error(warning);
         }

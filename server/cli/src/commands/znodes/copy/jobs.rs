@@ -1,10 +1,10 @@
-//! Warns about the jobs that behave differently in a copy of their queue.
+//! Keeps the due times of the jobs in a copy of their queue, and warns about started ones.
 //!
 //! A delay counts from the creation of the job's znode, and a worker records its starts as zxids.
 //! The client protocol can copy neither.
 
 use pinfold_recipes::TaskId;
-use serde::Deserialize;
+use serde_json::{Map, Value};
 
 use super::{Tree, Znode, text};
 
@@ -13,29 +13,36 @@ const MAX_NAMED: usize = 5;
 const REMEDY: &str = "to keep jobs exactly, use `pinfold backup` and `pinfold restore`, or \
                       `pinfold import --zookeeper`";
 
-/// The fields of a job's header that matter here. The header is the first line of its znode.
-#[derive(Deserialize)]
-struct Header {
-    /// Every job has this field, which distinguishes a job from another program's data.
-    #[serde(rename = "attempt")]
-    _attempt: u32,
-    /// The delay in milliseconds. It is 0 for a job that waits for a point in time.
-    #[serde(default)]
-    delay: u64,
+/// Returns the header and the rest of the data, if the znode at `path` is a job.
+fn job_record<'a>(path: &str, znode: &'a Znode) -> Option<(Map<String, Value>, &'a [u8])> {
+    TaskId::parse(path.rsplit('/').next()?)?;
+    let data = znode.data.as_ref()?;
+    let line = data.split(|byte| *byte == b'\n').next()?;
+    let header: Map<String, Value> = serde_json::from_slice(line).ok()?;
+    // Every job has this field, which distinguishes a job from another program's data.
+    header.contains_key("attempt").then(|| (header, &data[line.len()..]))
 }
 
-impl Header {
-    fn of(znode: &Znode) -> Option<Header> {
-        let line = znode.data.as_ref()?.split(|byte| *byte == b'\n').next()?;
-        serde_json::from_slice(line).ok()
+/// Makes each delayed job in `tree` wait for the point in time that its header also has.
+///
+/// The remaining time would differ in each pass, so `follow` could never find the copy equal.
+pub(in crate::commands) fn keep_due_times(tree: &mut Tree) {
+    for (path, znode) in tree {
+        if path.rsplit('/').nth(1) == Some("tasks")
+            && let Some((mut header, rest)) = job_record(path, znode)
+            && header.contains_key("not_before")
+            && header.remove("delay").is_some()
+        {
+            znode.data = Some([Value::from(header).to_string().as_bytes(), rest].concat().into());
+        }
     }
 }
 
-/// The jobs that a copy changes.
+/// The started or assigned jobs of a copy: their number, and the paths of the first few.
 #[derive(Default, PartialEq, Eq)]
 pub(in crate::commands) struct ChangedJobs {
-    delayed: Sample,
-    assigned: Sample,
+    count: usize,
+    paths: Vec<String>,
 }
 
 impl ChangedJobs {
@@ -49,42 +56,17 @@ impl ChangedJobs {
 
     /// Records the znode at `path` if it is a job that the copy changes.
     pub(in crate::commands) fn add(&mut self, path: &str, znode: &Znode) {
-        let mut names = path.rsplit('/');
-        if names.next().and_then(TaskId::parse).is_none() {
+        if path.rsplit('/').nth(2) != Some("assign") || job_record(path, znode).is_none() {
             return;
         }
-        let Some(header) = Header::of(znode) else { return };
-        match (names.next(), names.next()) {
-            (Some("tasks"), _) if header.delay > 0 => self.delayed.add(path),
-            (_, Some("assign")) => self.assigned.add(path),
-            _ => {}
-        }
-    }
-
-    /// Prints a warning to standard error for each kind of job that was found.
-    pub(in crate::commands) fn warn(&self) {
-        self.delayed.warn("delayed", "will wait for the whole delay again in the copy");
-        self.assigned
-            .warn("started or assigned", "can start again in the copy, even with max_attempts=1");
-    }
-}
-
-/// A number of jobs, with the paths of the first few.
-#[derive(Default, PartialEq, Eq)]
-struct Sample {
-    count: usize,
-    paths: Vec<String>,
-}
-
-impl Sample {
-    fn add(&mut self, path: &str) {
         self.count += 1;
         if self.paths.len() < MAX_NAMED {
             self.paths.push(text::line(path));
         }
     }
 
-    fn warn(&self, kind: &str, effect: &str) {
+    /// Prints a warning to standard error if any job was found.
+    pub(in crate::commands) fn warn(&self) {
         let count = self.count;
         if count == 0 {
             return;
@@ -95,7 +77,8 @@ impl Sample {
             named += &format!(" and {} more", count - MAX_NAMED);
         }
         crate::print_error(format_args!(
-            "warning: {count} {kind} {noun} {effect}: {named}; {REMEDY}"
+            "warning: {count} started or assigned {noun} can start again in the copy, even with \
+             max_attempts=1: {named}; {REMEDY}"
         ));
     }
 }

@@ -1,13 +1,16 @@
-//! Tests of the warnings about jobs that behave differently in a copy.
+//! Tests of the delayed and started jobs in a copy.
 
 use std::process::Output;
 
 use pinfold_client::{Client, Options};
-use pinfold_recipes::TaskQueue;
+use pinfold_recipes::{Claim, TaskQueue};
 use pinfold_server::Server;
 use tempfile::NamedTempFile;
+use tokio::runtime::Runtime;
 
 use super::{Running, finish, pinfold, run, server, stdout_of, text};
+
+const HOUR_MS: i64 = 3_600_000;
 
 fn submit(server: &Server, options: &[&str]) -> String {
     let args = [&["queue", "submit", "/shop", "payload"], options].concat();
@@ -27,22 +30,48 @@ fn copy_with_each_command(source: &Server) -> [String; 3] {
     })
 }
 
+/// Submits and claims a job. It stays started for as long as the claim and `runtime` exist.
+fn start_job(runtime: &Runtime, server: &Server) -> Claim {
+    submit(server, &[]);
+    runtime.block_on(async {
+        let client = Client::connect(Options::new(server.address())).await.unwrap();
+        TaskQueue::new(client, "/shop").claim("").await.unwrap()
+    })
+}
+
 #[test]
-fn copies_name_the_first_delayed_and_started_jobs() {
+fn copies_name_the_first_started_jobs() {
     let source = server();
-    let started = submit(&source, &[]);
-    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let runtime = Runtime::new().unwrap();
     let _context = runtime.enter();
-    let client = runtime.block_on(Client::connect(Options::new(source.address()))).unwrap();
-    let queue = TaskQueue::new(client, "/shop");
-    let _claim = runtime.block_on(queue.claim("worker")).unwrap();
-    let delayed: Vec<_> = (0..7).map(|_| submit(&source, &["--delay", "24h"])).collect();
+    let claims: Vec<_> = (0..7).map(|_| start_job(&runtime, &source)).collect();
     for warnings in copy_with_each_command(&source) {
-        let first = format!("/shop/tasks/{}", delayed[0]);
-        for part in ["7 delayed", &first, "and 2 more", "1 started", &started, "pinfold restore"] {
+        for part in ["7 started", "and 2 more", "pinfold restore"] {
             assert!(warnings.contains(part), "{part}: {warnings}");
         }
-        assert!(!warnings.contains(&delayed[5]), "{warnings}");
+        let named = claims.iter().filter(|claim| warnings.contains(claim.task.as_str()));
+        assert_eq!(named.count(), 5, "{warnings}");
+    }
+}
+
+#[test]
+fn copies_keep_the_due_time_of_a_delayed_job() {
+    let source = server();
+    submit(&source, &["--delay", "24h"]);
+    let file = NamedTempFile::new().unwrap();
+    std::fs::write(&file, run(&source, &["export", "/shop"]).stdout).unwrap();
+    let commands = [
+        ["import", "/shop", file.path().to_str().unwrap()],
+        ["follow", &source.address(), "--once"],
+    ];
+    for command in commands {
+        let target = server();
+        target.step_clock(23 * HOUR_MS);
+        stdout_of(&target, &command);
+        let purge_due = || stdout_of(&target, &["queue", "purge", "/shop"]);
+        assert_eq!(purge_due(), "purged 0 jobs\n", "{command:?}");
+        target.step_clock(2 * HOUR_MS);
+        assert_eq!(purge_due(), "purged 1 job\n", "{command:?}");
     }
 }
 
@@ -50,8 +79,9 @@ fn copies_name_the_first_delayed_and_started_jobs() {
 fn copies_do_not_warn_about_unchanged_jobs_or_other_data() {
     let source = server();
     submit(&source, &[]);
+    submit(&source, &["--delay", "24h"]);
     submit(&source, &["--not-before-ms", "4000000000000"]);
-    stdout_of(&source, &["create", "/shop/tasks/t-0000000002", r#"{"delay":5}"#]);
+    stdout_of(&source, &["create", "/shop/tasks/t-0000000003", r#"{"delay":5}"#]);
     for warnings in copy_with_each_command(&source) {
         assert!(!warnings.contains("warning"), "{warnings}");
     }
@@ -66,8 +96,10 @@ fn follow_warns_about_a_job_that_arrives_after_the_initial_copy() {
     command.stderr(log.reopen().unwrap());
     let mut following = Running::start(command);
     assert!(following.line().starts_with("the copy is complete"));
-    let delayed = submit(&source, &["--delay", "24h"]);
+    let runtime = Runtime::new().unwrap();
+    let _context = runtime.enter();
+    let claim = start_job(&runtime, &source);
     finish(following);
     let warnings = std::fs::read_to_string(&log).unwrap();
-    assert_eq!(warnings.matches(&delayed).count(), 1, "{warnings}");
+    assert_eq!(warnings.matches(claim.task.as_str()).count(), 1, "{warnings}");
 }
