@@ -34,7 +34,7 @@ mod worker;
 
 use attempts::parse_attempts;
 use existence::warn_if_missing;
-use key_check::with_key_check;
+use key_check::KeyCheck;
 use operator::{Cancel, DeadArgs, Drain, PauseArgs, Replay, ReportArgs, Selection};
 use selection::with_aliases;
 use worker::Work;
@@ -306,9 +306,15 @@ async fn submit(arguments: &Submit) -> Result<u8, Failure> {
             Some(payload) => Bytes::from(payload.clone()),
             None => stdin::read_payload(limit).await?,
         };
-        let submission = queue.find_or_submit(vec![(payload, options)]);
-        let key = arguments.key.as_deref();
-        let task = with_key_check(&queue, name, key, submission).await?.remove(0);
+        let mut check = None;
+        if let Some((name, key)) = name.zip(arguments.key.as_deref()) {
+            check.insert(KeyCheck::new(&queue, name).await).reject_key_of_app(key).await?;
+        }
+        let mut jobs = queue.find_or_submit(vec![(payload, options)]).await?;
+        if let Some(check) = check {
+            check.reject_other_tasks(&jobs).await?;
+        }
+        let task = jobs.remove(0);
 
         if arguments.wait {
             let (result, cause) = queue.result_with_cause(&task.id).await?;

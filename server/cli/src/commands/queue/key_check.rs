@@ -1,98 +1,72 @@
-//! Warns if the key of `queue submit --name` does not have the effect that it has in an App.
+//! Fails if a key of `queue submit --name` does not have the effect that it has in an App.
 //!
 //! An App stores a key as `TASK:KEY`, and the command stores it as given. Adding the prefix here
 //! would repeat the jobs that scripts have already submitted.
 
-use std::pin::pin;
 use std::slice;
-use std::time::Duration;
 
-use futures::future::{join, join_all, maybe_done};
-use pinfold_client::Error;
+use futures::future::join_all;
+use futures::stream::{self, StreamExt};
 use pinfold_recipes::internal::job_key;
-use pinfold_recipes::{SubmittedTask, TaskId, TaskQueue};
-use tokio::time::timeout;
+use pinfold_recipes::{SubmittedTask, TaskQueue};
 
 use super::selection::with_aliases;
-use crate::print_error;
+use crate::commands::Failure;
 
-/// How long the lookup may outlast the submission. It would otherwise wait out an outage.
-const LOOKUP_GRACE: Duration = Duration::from_secs(1);
+/// The number of existing jobs that are read concurrently.
+const MAX_IN_FLIGHT: usize = 16;
 
-/// Runs `submission`, whose first job has the task `name` and `key`, and warns if that key misses
-/// an App's job or returns a job of another task. A lookup that fails only omits the warning.
-pub(super) async fn with_key_check(
-    queue: &TaskQueue,
-    name: Option<&str>,
-    key: Option<&str>,
-    submission: impl Future<Output = Result<Vec<SubmittedTask>, Error>>,
-) -> Result<Vec<SubmittedTask>, Error> {
-    let (Some(name), Some(key)) = (name, key) else { return submission.await };
+/// The checks of the keys of one task. A lookup that fails passes its check, because a client may
+/// submit jobs without the permission to read them.
+pub(super) struct KeyCheck<'a> {
+    queue: &'a TaskQueue,
+    name: &'a str,
+    /// The current and the former names of the task.
+    names: Vec<String>,
+}
 
-    // The lookup shares the round trips of the submission. It starts first, so that it does not
-    // find and read the new job.
-    let mut lookup = pin!(maybe_done(KeyUses::find(queue, name, key)));
-    let mut submission = pin!(submission);
-    let jobs = tokio::select! {
-        biased;
-        () = &mut lookup => submission.await?,
-        jobs = &mut submission => jobs?,
-    };
-
-    if timeout(LOOKUP_GRACE, &mut lookup).await.is_ok()
-        && let Some(uses) = lookup.take_output()
-        && let Some(job) = jobs.first()
-    {
-        uses.warn(&job.id, name, key);
+impl<'a> KeyCheck<'a> {
+    pub(super) async fn new(queue: &'a TaskQueue, name: &'a str) -> KeyCheck<'a> {
+        let given = vec![name.to_owned()];
+        let names = with_aliases(queue, &given).await.unwrap_or(given);
+        KeyCheck { queue, name, names }
     }
-    Ok(jobs)
-}
 
-/// The existing jobs that a key could be meant for.
-struct KeyUses {
-    /// The job that an App has submitted with the key, and its stored key.
-    app_job: Option<(TaskId, String)>,
-    /// The job of another task that has the key as given, and the name of that task.
-    other_job: Option<(TaskId, String)>,
-}
-
-impl KeyUses {
-    async fn find(queue: &TaskQueue, name: &str, key: &str) -> KeyUses {
+    /// Fails if an App has submitted a job with `key`, which a submit would repeat.
+    pub(super) async fn reject_key_of_app(&self, key: &str) -> Result<(), Failure> {
         let find_under = async |name: &String| {
-            let job = queue.find_job(slice::from_ref(name), key).await.ok()??;
+            let job = self.queue.find_job(slice::from_ref(name), key).await.ok()??;
             Some((job, job_key(name, key)))
         };
-        let find_app_job = async {
-            let given = vec![name.to_owned()];
-            let names = with_aliases(queue, &given).await.unwrap_or(given);
-            let found = join_all(names.iter().map(&find_under)).await;
-            (found.into_iter().flatten().next(), names)
-        };
-
-        let (holder, (app_job, names)) = join(queue.holder_of(key), find_app_job).await;
-        let other_job = holder.unwrap_or_default().filter(|(_, task)| !names.contains(task));
-        KeyUses { app_job, other_job }
+        let found = join_all(self.names.iter().map(&find_under)).await;
+        let Some((job, stored)) = found.into_iter().flatten().next() else { return Ok(()) };
+        Err(Failure::System(format!(
+            "a job with the key {key:?} would repeat {job}, to which an App has given that key; to \
+             match an App's job, pass the key {stored:?}"
+        )))
     }
 
-    fn warn(self, returned: &TaskId, name: &str, key: &str) {
-        if let Some((job, task)) = self.other_job
-            && job == *returned
-        {
-            let owner = match task.as_str() {
-                "" => "a job without a task name".to_owned(),
-                task => format!("a job of the task {task:?}"),
+    /// Fails if the key of one of `jobs` has returned a job of another task.
+    pub(super) async fn reject_other_tasks(&self, jobs: &[SubmittedTask]) -> Result<(), Failure> {
+        let existing = jobs.iter().filter(|job| job.existed);
+        let reads = existing.map(async |job| (job, self.queue.name_of(&job.id).await));
+        let mut reads = stream::iter(reads).buffered(MAX_IN_FLIGHT);
+        while let Some((job, read)) = reads.next().await {
+            let owner = match read {
+                Ok(Some(task)) if task.is_empty() => "a job without a task name".to_owned(),
+                Ok(Some(task)) if !self.names.contains(&task) => {
+                    format!("a job of the task {task:?}")
+                }
+                _ => continue,
             };
-            print_error(format_args!(
-                "warning: the key {key:?} belongs to {job}, {owner}, so no job of {name:?} was \
-                 submitted for it; to keep the keys of tasks apart, pass the key {:?}",
-                job_key(name, key)
-            ));
+            return Err(Failure::System(format!(
+                "a key belongs to {}, {owner}, so no job of {:?} was submitted for it; to keep the \
+                 keys of tasks apart, pass each as {:?}",
+                job.id,
+                self.name,
+                job_key(self.name, "KEY")
+            )));
         }
-        if let Some((job, stored)) = self.app_job {
-            print_error(format_args!(
-                "warning: {returned} may repeat {job}, which has the App's key {key:?}; to match \
-                 an App's job, pass the key {stored:?}"
-            ));
-        }
+        Ok(())
     }
 }

@@ -6,10 +6,11 @@ use std::collections::HashMap;
 use std::io::{self, BufRead};
 
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use pinfold_recipes::{MAX_KEY, TaskOptions, TaskQueue};
 use tokio::task::spawn_blocking;
 
-use super::key_check::with_key_check;
+use super::key_check::KeyCheck;
 use super::{print, submitted_line};
 use crate::commands::Failure;
 use crate::commands::session::{RAISE_LIMIT, input_failure};
@@ -45,18 +46,26 @@ pub(super) async fn submit_lines(
     options: &TaskOptions,
     json: bool,
 ) -> Result<(), Failure> {
+    let check = name.filter(|_| reader.is_keyed).map(|name| KeyCheck::new(queue, name));
+    let check = OptionFuture::from(check).await;
     while !reader.is_at_end {
         let submitted = reader.lines_read;
         let read = spawn_blocking(move || (reader.read_part(), reader)).await;
         let part;
         (part, reader) = read.map_err(|error| Failure::System(error.to_string()))?;
-        let part = part.map_err(|reason| match submitted {
+        let after_submitted = |reason: String| match submitted {
             0 => Failure::System(reason),
             _ => Failure::System(format!("{reason}; the first {submitted} lines were submitted")),
-        })?;
+        };
+        let part = part.map_err(after_submitted)?;
 
-        // Checking every key would multiply the requests, so the first one stands for its part.
-        let mut first_key = reader.tasks(&part).next().and_then(|(key, _)| key);
+        // Looking up every key would multiply the requests, so the first one stands for its part.
+        if let Some(check) = &check
+            && let Some((Some(key), _)) = reader.tasks(&part).next()
+        {
+            let checked = check.reject_key_of_app(key).await;
+            checked.map_err(|failure| after_submitted(failure.to_string()))?;
+        }
         let progress = Progress::counting("submitting jobs", Some(reader.lines_read));
         progress.add(submitted);
         let mut ids = String::new();
@@ -68,16 +77,17 @@ pub(super) async fn submit_lines(
             if batch.is_empty() {
                 break Ok(());
             }
-            let submission = queue.find_or_submit(batch);
-            progress.add(match with_key_check(queue, name, first_key.take(), submission).await {
-                Ok(created) => {
-                    ids.extend(
-                        created.iter().map(|task| submitted_line(task, reader.is_keyed, json)),
-                    );
-                    created.len()
-                }
-                Err(error) => break Err(error),
-            });
+            let jobs = match queue.find_or_submit(batch).await {
+                Ok(jobs) => jobs,
+                Err(error) => break Err(Failure::from(error)),
+            };
+            ids.extend(jobs.iter().map(|job| submitted_line(job, reader.is_keyed, json)));
+            progress.add(jobs.len());
+            if let Some(check) = &check
+                && let Err(failure) = check.reject_other_tasks(&jobs).await
+            {
+                break Err(failure);
+            }
         };
 
         // Print the jobs that are known to exist, even if later ones have failed.

@@ -89,7 +89,7 @@ fn input_with_only_carriage_returns_causes_a_warning() {
 }
 
 #[test]
-fn key_that_misses_the_job_of_an_app_causes_a_warning() {
+fn key_that_misses_the_job_of_an_app_is_refused() {
     let server = server();
     let submit =
         |key| run(&server, &["queue", "submit", "/q", "x", "--name", "mail", "--key", key]);
@@ -97,22 +97,25 @@ fn key_that_misses_the_job_of_an_app_causes_a_warning() {
     let repeated = submit("mail:k");
     assert_eq!((&repeated.stdout, text(&repeated.stderr)), (&first.stdout, ""));
 
-    let warning = format!("may repeat {}", text(&first.stdout).trim());
+    let refusal = format!("would repeat {}", text(&first.stdout).trim());
     for missed in [submit("k"), submit_lines(&server, &["--keyed", "--name", "mail"], "k\tx\n")] {
-        assert!(missed.status.success() && missed.stdout != first.stdout, "{missed:?}");
-        assert!(text(&missed.stderr).contains(&warning), "{missed:?}");
+        assert_eq!((missed.status.code(), text(&missed.stdout)), (Some(125), ""));
+        assert!(text(&missed.stderr).contains(&refusal), "{missed:?}");
     }
+    assert_eq!(stdout(&server, &["ls", "/q/tasks"]).lines().count(), 1);
 }
 
 #[test]
-fn key_that_returns_a_job_of_another_task_causes_a_warning() {
+fn key_that_returns_a_job_of_another_task_fails() {
     let server = server();
     let submit = |name| run(&server, &["queue", "submit", "/q", "x", "--name", name, "--key", "k"]);
     let first = submit("charge");
     assert_eq!(text(&first.stderr), "");
-    let other = submit("mail");
-    assert_eq!((other.status.code(), &other.stdout), (Some(0), &first.stdout));
-    assert!(text(&other.stderr).contains(r#"a job of the task "charge""#), "{other:?}");
+    let lines = submit_lines(&server, &["--keyed", "--name", "mail"], "free\tx\nk\tx\n");
+    for other in [submit("mail"), lines] {
+        assert_eq!(other.status.code(), Some(125));
+        assert!(text(&other.stderr).contains(r#"a job of the task "charge""#), "{other:?}");
+    }
 }
 
 #[test]
