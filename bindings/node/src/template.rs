@@ -54,12 +54,6 @@ impl NativeTemplates {
     pub fn check_undeclared(&self, name: String) -> napi::Result<()> {
         throw(self.inner.check_undeclared(&name))
     }
-
-    /// Returns the warnings that have not been emitted.
-    #[napi]
-    pub fn take_warnings(&self) -> Vec<String> {
-        self.inner.take_warnings()
-    }
 }
 
 /// A task with the options of its jobs.
@@ -82,8 +76,8 @@ impl NativeTemplate {
 
     /// Makes this the template that is found under the task's names.
     #[napi]
-    pub fn define(&self) {
-        self.inner.define();
+    pub fn define(&self) -> napi::Result<()> {
+        throw(self.inner.define())
     }
 
     /// Returns `true` if the jobs have an `onFailure` task.

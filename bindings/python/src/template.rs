@@ -46,10 +46,6 @@ impl Templates {
         let checked = self.0.check_undeclared(name);
         checked.map_err(|error| to_py_err(py, &template::definition_error(&error)))
     }
-
-    fn take_warnings(&self) -> Vec<String> {
-        self.0.take_warnings()
-    }
 }
 
 /// A task with the options of its jobs.
@@ -62,8 +58,8 @@ impl Template {
         raise(self.0.with(options, inner(handler))).map(Template)
     }
 
-    fn define(&self) {
-        self.0.define();
+    fn define(&self) -> PyResult<()> {
+        raise(self.0.define())
     }
 
     fn has_on_failure(&self) -> bool {

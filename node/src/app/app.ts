@@ -41,7 +41,6 @@ import { type JobResult, type RemoteTask, type Route, submitter, type Task } fro
 import {
   checked,
   checkHandler,
-  emitWarnings,
   newTemplates,
   passOptions,
   type Template,
@@ -261,7 +260,7 @@ export class App {
       checked(`${subject}: `, () => template.native.declare(JSON.stringify(schedules)));
       this.#scheduled.push(template);
     }
-    template.native.define();
+    checked(`${subject}: `, () => template.native.define());
     for (const one of names) {
       this.#definitions.set(one, new Definition(one, handler as Handler, traits, route));
       this.#defined.set(one, template);
@@ -411,7 +410,6 @@ export class App {
     checkHandler(template);
     const schedule = JSON.stringify(toSchedule(template, { ...timing, name }, this.#conversions));
     const args = [checked("", () => template.native.addedSchedule(schedule))];
-    emitWarnings(template.app);
     this.#definitions.get(template.name)?.checkCount(timing.args ?? []);
     checked("", () => this.#templates.checkUndeclared(name));
     return this.connection.endpoint.request("schedule_add_undeclared", args, record.done, {
@@ -573,9 +571,7 @@ export class App {
 
   #declaredSchedules(): string {
     for (const template of this.#scheduled) checkHandler(template);
-    const schedules = checked("", () => this.#templates.schedules());
-    emitWarnings(this.#templates);
-    return schedules;
+    return checked("", () => this.#templates.schedules());
   }
 }
 

@@ -20,7 +20,6 @@ import { management, type TaskManagement } from "./task-management";
 import {
   checkHandler,
   computeKeys,
-  emitWarnings,
   passOptions,
   type Template,
   templates,
@@ -116,7 +115,6 @@ export function submitter<Args extends unknown[], Result>(
 ): RemoteTask<Args, Result> {
   const { connection, hooks, conversions, names } = route;
   const { name, options: defaults } = template;
-  if (defaults.onFailure) emitWarnings(template.app);
   const timeoutMs = defaults.submitTimeoutMs;
   const subject = `task ${JSON.stringify(name)}`;
   const after = (defaults.after ?? []).filter((job) => job instanceof Job);
@@ -174,7 +172,7 @@ export function submitter<Args extends unknown[], Result>(
     throw new PinfoldError("TIMEOUT", message, { outcome: "maybe_applied" });
   };
   const submitAll = (list: readonly Args[], isMany: boolean): Promise<Job<Result>[]> => {
-    const submitted = hooks.reportSubmit((listeners) => {
+    return hooks.reportSubmit((listeners) => {
       const calls = list.map((args) => prepare(args, listeners));
       const take = (attempt: NativeCallReceipts): string[] => {
         const taken = attempt.take(submitArguments({ template, calls, receipts: [], isMany }));
@@ -182,7 +180,6 @@ export function submitter<Args extends unknown[], Result>(
       };
       return storeOnce(connection, take, (receipts) => send({ template, calls, receipts, isMany }));
     });
-    return defaults.onFailure ? submitted.finally(() => emitWarnings(template.app)) : submitted;
   };
   const submit = async (...args: Args): Promise<Job<Result>> =>
     (await submitAll([args], false))[0] as Job<Result>;
@@ -198,8 +195,6 @@ export function submitter<Args extends unknown[], Result>(
         return route.outboxes.insert(client, submitArguments(batch));
       } catch (error) {
         return rethrow(error);
-      } finally {
-        emitWarnings(template.app);
       }
     };
     const unchecked = [...awaitedBy(batch)].filter((job) => job.isUnchecked);

@@ -42,10 +42,6 @@ export function newTemplates(subject: string, defaults: JobOptions): NativeTempl
   return passOptions(subject, defaults, (...args) => new native.NativeTemplates(...args));
 }
 
-export function emitWarnings(app: NativeTemplates): void {
-  for (const message of app.takeWarnings()) process.emitWarning(message, "PinfoldWarning");
-}
-
 /** Rejects a task of `onFailure` that belongs to another queue, which a test can still change. */
 export function checkHandler({ name, connection, options }: Template): void {
   if (handlerOf(options)?.connection.hasSameQueue(connection) !== false) return;

@@ -289,30 +289,21 @@ inBothModes("an outcome is a result or a JobFailure", (app, echo) => {
   };
 });
 
-for (const [loss, options] of [
-  ["its key", { key: ({ id }) => id, replace: true }],
-  ["its limits", { limitKey: ({ name }) => name, maxStarts: 1, periodMs: HOUR_MS }],
-  ["its option after", { after: ["t-0000009999"] }],
+for (const [option, options] of [
+  ["key", { key: ({ id }) => id, replace: true }],
+  ["limitKey", { limitKey: ({ name }) => name, maxStarts: 1, periodMs: HOUR_MS }],
+  ["after", { after: ["t-0000009999"] }],
 ]) {
-  inBothModes(`an onFailure task runs without ${loss}, after one warning`, (app, _echo, t) => {
-    const { mock } = t.mock.method(process, "emitWarning", () => {});
-    const seen = [];
-    const note = () => void seen.push(currentTask().maxAttempts);
-    const charge = app.task("charge", () => null.length, { maxAttempts: 1, onFailure: "alert" });
-    const alert = app.task("alert", note, { maxAttempts: 7, ...options });
-    return async () => {
-      for (const task of [charge, charge.options({ onFailure: alert })]) {
-        await assert.rejects((await task.submit()).result(), JobFailedError);
-      }
-      await eventually(() => seen.length === 2);
-      assert.deepEqual(seen, [7, 7]);
-      const own = new RegExp(`"alert" is submitted without ${loss}.*pass alert.options`);
-      const warnings = mock.calls.filter((call) => own.test(call.arguments[0]));
-      assert.deepEqual(
-        warnings.map((call) => call.arguments[1]),
-        ["PinfoldWarning"],
-      );
-    };
+  test(`onFailure rejects a task whose ${option} it cannot use`, (t) => {
+    const [app, echo] = newApp(t);
+    const message = new RegExp(`cannot use the ${option} of task "\\w+".*pass \\w+.options`);
+    const alert = app.task("alert", () => {}, options);
+    for (const onFailure of [alert, "alert"]) {
+      assert.throws(() => app.task("charge", () => {}, { onFailure }), { message });
+      assert.throws(() => echo.options({ onFailure }), { message });
+    }
+    app.task("charge", () => {}, { onFailure: "later" });
+    assert.throws(() => app.task("later", () => {}, options), { message });
   });
 }
 

@@ -12,7 +12,7 @@ mod given;
 mod retention;
 mod schedule;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use pinfold_client::Error;
@@ -26,25 +26,9 @@ use self::schedule::Declaration;
 use crate::base::session::invalid_argument;
 use crate::tasks::model::options::TaskOptions;
 
-/// An option that the job of `on_failure` cannot have, because a failure can neither call a
-/// function nor wait for jobs.
-struct LostOption {
-    name: &'static str,
-    description: &'static str,
-    /// The options that depend on this one.
-    dependents: &'static [&'static str],
-}
-
-const LOST_ON_FAILURE: [LostOption; 4] = [
-    LostOption { name: "key", description: "its key", dependents: &["key_until", "replace"] },
-    LostOption {
-        name: "limit_key",
-        description: "its limits",
-        dependents: &["max_running", "max_starts", "period_ms"],
-    },
-    LostOption { name: "fairness_key", description: "its fairness key", dependents: &[] },
-    LostOption { name: "after", description: "its option after", dependents: &[] },
-];
+/// The options that an `on_failure` task cannot have as functions, because no code of the
+/// application runs when its job is created. A fairness key only affects the order, and is dropped.
+const CONSTANT_ON_FAILURE: [&str; 2] = ["key", "limit_key"];
 
 /// The defaults, the defined tasks and the declared schedules of one App.
 #[derive(Clone)]
@@ -63,10 +47,6 @@ struct RegistryState {
     /// The defined tasks, under their names and their aliases.
     tasks: HashMap<String, Template>,
     schedules: BTreeMap<String, Declaration>,
-    /// The warnings that the SDK has not taken yet.
-    warnings: Vec<String>,
-    /// The warnings about definitions, which are only given once.
-    given_warnings: BTreeSet<String>,
 }
 
 /// A task with the options of its jobs.
@@ -119,12 +99,8 @@ impl Templates {
         handler: Option<Template>,
     ) -> Result<Template, Error> {
         let name = if names.is_empty() { String::new() } else { names.remove(0) };
-        self.0.with_defaults(name, names).with(Given::parse(options)?, handler).map(Template::new)
-    }
-
-    /// Returns the warnings that the SDK must emit. It calls this after every other method.
-    pub fn take_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.state().warnings)
+        let definition = self.0.with_defaults(name, names).with(Given::parse(options)?, handler)?;
+        Template::new(definition).checked()
     }
 }
 
@@ -182,12 +158,17 @@ impl Definition {
 impl Template {
     fn new(mut definition: Definition) -> Template {
         definition.options = definition.given.convert(definition.dialect);
-        let template = Template(Arc::new(definition));
-        // The task that an option only names may be defined later, and is then checked at a submit.
-        if let Some(handler) = &template.0.handler {
-            template.warn_of_losses(handler);
+        Template(Arc::new(definition))
+    }
+
+    /// Checks the task of `on_failure`, unless the option names one that is not defined yet.
+    fn checked(self) -> Result<Template, Error> {
+        let defined =
+            || self.0.app.upgrade()?.state().tasks.get(self.0.given.on_failure()?).cloned();
+        if let Some(handler) = self.0.handler.clone().or_else(defined) {
+            self.check_handler(&handler)?;
         }
-        template
+        Ok(self)
     }
 
     /// Returns a copy in which `options` override the template's own. `null` unsets an option.
@@ -203,17 +184,28 @@ impl Template {
             }
         }
         let has_own_key = self.0.has_own_key || overrides.mentions("key");
-        Ok(Template::new(Definition { has_own_key, ..self.0.with(overrides, handler)? }))
+        Template::new(Definition { has_own_key, ..self.0.with(overrides, handler)? }).checked()
     }
 
     /// Makes this the template that `on_failure` and schedules find under the task's names.
-    pub fn define(&self) {
-        let Some(app) = self.0.app.upgrade() else { return };
-        let names = [&self.0.name].into_iter().chain(&self.0.aliases);
-        app.state().tasks.extend(names.map(|name| (name.clone(), self.clone())));
-        if let Some(handler) = self.handler() {
-            self.warn_of_losses(&handler);
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if a task has one of these names as its `on_failure`, and this
+    /// task cannot be that.
+    pub fn define(&self) -> Result<(), Error> {
+        let app = self.app()?;
+        let mut state = app.state();
+        let names: Vec<_> = [&self.0.name].into_iter().chain(&self.0.aliases).collect();
+        if self.unusable_on_failure().next().is_some() {
+            let is_own = |handler: &str| names.iter().any(|name| *name == handler);
+            for task in state.tasks.values().chain([self]) {
+                if task.0.handler.is_none() && task.0.given.on_failure().is_some_and(is_own) {
+                    task.check_handler(self)?;
+                }
+            }
         }
+        state.tasks.extend(names.into_iter().map(|name| (name.clone(), self.clone())));
+        Ok(())
     }
 
     /// Returns `true` if the jobs have an `on_failure` task, which the App's default may not give.
@@ -243,11 +235,9 @@ impl Template {
             return Ok(options);
         };
         enclosing.push(self.clone());
-        self.warn_of_losses(&handler);
-        let lost = handler
-            .losses()
-            .flat_map(|option| [option.name].into_iter().chain(option.dependents.iter().copied()));
-        let own = handler.0.given.without(lost).convert(handler.0.dialect)?;
+        self.check_handler(&handler)?;
+        let given = &handler.0.given;
+        let own = given.without(given.functions()).convert(handler.0.dialect)?;
         let own = handler.with_handler(own.with_job_key(&handler.0.name), enclosing)?;
         Ok(if own == TaskOptions::new() { options } else { options.on_failure_options(own) })
     }
@@ -257,33 +247,31 @@ impl Template {
         self.0.handler.clone().or_else(named)
     }
 
-    /// Returns the entries of [`LOST_ON_FAILURE`] that apply to this task as a handler.
-    fn losses(&self) -> impl Iterator<Item = LostOption> {
+    /// Returns the options of this task that its job cannot have if a failure submits it.
+    fn unusable_on_failure(&self) -> impl Iterator<Item = &'static str> {
         let given = &self.0.given;
-        let is_lost = |name| given.is_function(name) || (name == "after" && given.is_set(name));
-        LOST_ON_FAILURE.into_iter().filter(move |option| is_lost(option.name))
+        let functions = CONSTANT_ON_FAILURE.into_iter().filter(|name| given.is_function(name));
+        functions.chain(given.is_set("after").then_some("after"))
     }
 
-    /// Warns once of the options that the handler loses.
-    fn warn_of_losses(&self, handler: &Template) {
-        let (names, losses): (Vec<_>, Vec<_>) =
-            handler.losses().map(|option| (option.name, option.description)).unzip();
-        let Some(app) = self.0.app.upgrade().filter(|_| !names.is_empty()) else { return };
+    /// Returns `INVALID_ARGUMENT` if `handler` would lose an option as this task's `on_failure`.
+    fn check_handler(&self, handler: &Template) -> Result<(), Error> {
+        let names: Vec<_> = handler.unusable_on_failure().collect();
+        if names.is_empty() {
+            return Ok(());
+        }
         let dialect = self.0.dialect;
         let on_failure = dialect.option("on_failure");
-        let message = format!(
-            "{}: the {on_failure} {} is submitted without {}, because a failure can neither call \
-             a function nor wait for jobs; pass {}.options({}) as {on_failure}",
+        let options: Vec<_> = names.iter().map(|name| dialect.option(name)).collect();
+        Err(invalid_argument(format!(
+            "{on_failure} of {} cannot use the {} of {}, because a failure can neither call a \
+             function nor wait for jobs; pass {}.options({}) as {on_failure}",
             dialect.task(&self.0.name),
+            options.join(" and "),
             dialect.task(&handler.0.name),
-            losses.join(" and "),
             handler.0.name,
             dialect.constant_options(&names),
-        );
-        let mut state = app.state();
-        if state.given_warnings.insert(message.clone()) {
-            state.warnings.push(message);
-        }
+        )))
     }
 
     fn app(&self) -> Result<Arc<Registry>, Error> {

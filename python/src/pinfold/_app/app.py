@@ -20,7 +20,6 @@ from .importing import refuse_during_import
 from .job import Job, JsonData
 from .json_form.serializer import Conversions, Serializer
 from .json_form.signature import Signature, any_call
-from .json_form.values import warn_of_change
 from .local_worker import LocalWorker
 from .options import (
     DefinitionOptions,
@@ -213,9 +212,8 @@ class App(Scheduling):
                 f"task {taken} is already defined{_location(self._tasks[taken]._function)}; "
                 "rename one function, or use @app.task(name=...)"
             )
-        self._tasks |= dict.fromkeys(task._names, task)
         task._template.define()
-        self._emit_warnings()
+        self._tasks |= dict.fromkeys(task._names, task)
         return task
 
     @overload
@@ -369,13 +367,7 @@ class App(Scheduling):
     def _describe_schedules(self) -> str:
         """Returns the schedules as JSON, for a worker. Every ``on_failure`` task is defined."""
         self._is_in_use = True
-        schedules = self._templates.schedules()
-        self._emit_warnings()
-        return schedules
-
-    def _emit_warnings(self) -> None:
-        for message in self._templates.take_warnings():
-            warn_of_change(message)
+        return self._templates.schedules()
 
     def _check_has_tasks(self) -> None:
         if not self._tasks:

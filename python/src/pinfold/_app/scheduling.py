@@ -96,7 +96,6 @@ class Scheduling(Management):
             raise ValueError(f"schedule {name}: {task!r} is a task of another App")
         schedule = json.dumps(define_schedule(name, task, options))
         definition = task._template.added_schedule(schedule)
-        task._app._emit_warnings()
         self._templates.check_undeclared(name)
         await self._run(call, timeout, "schedule_add_undeclared", definition)
 

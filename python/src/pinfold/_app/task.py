@@ -101,7 +101,6 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
             raise ValueError(f"task {self.name}: on_failure is {handler!r}, a task of another App")
         own = timeout_seconds(f"task {self.name}: submit_timeout", options.get("submit_timeout"))
         self._submit_timeout = own or self._app._submit_timeout
-        self._app._emit_warnings()
 
     def options(self, **options: Unpack[TaskOptions]) -> Self:
         """Returns a copy of the task in which ``options`` override those of the definition.
@@ -290,7 +289,7 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
     ) -> Op:
         """Returns the operation that submits calls, after :meth:`_link` has seen them."""
         payloads, keys, outputs, metadata, ids = zip(*calls, strict=True)
-        op = Op.recipe(
+        return Op.recipe(
             "task_queue_submit_calls",
             self._app.root,
             self._template,
@@ -302,8 +301,6 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
             is_many,
             ids[0],
         )
-        self._app._emit_warnings()
-        return op
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name} in {self._app.root}>"
