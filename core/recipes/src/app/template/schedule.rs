@@ -7,9 +7,13 @@ use serde_json::{Value, json};
 use super::{Definition, Template, Templates};
 use crate::base::session::invalid_argument;
 use crate::tasks::model::options::TaskOptions;
+use crate::tasks::model::options::key_policy::KeyUntil;
 
 /// The options that describe a single submission, and so do not apply to scheduled jobs.
-const SINGLE_USE: [&str; 5] = ["key", "key_until", "replace", "delay_ms", "not_before_ms"];
+const SINGLE_USE: [&str; 3] = ["replace", "delay_ms", "not_before_ms"];
+/// The options that apply to scheduled jobs only with the key lifetime `finished`. The default
+/// lifetime would allow one run for as long as its result is kept.
+const KEY_OPTIONS: [&str; 2] = ["key", "key_until"];
 
 /// A schedule as an SDK gives it. The core checks a cron expression when it stores the schedule.
 #[derive(Clone, Serialize, Deserialize)]
@@ -103,7 +107,7 @@ impl Template {
             let is_new = given.get(option) != defined.0.given.get(option);
             given.is_set(option) && (is_new || (given.is_function(option) && self.0.has_own_key))
         };
-        if let Some(option) = SINGLE_USE.into_iter().find(is_own) {
+        if let Some(option) = self.single_use().find(is_own) {
             let name = &schedule.name;
             let option = dialect.option(option);
             let problem = format!("the jobs of a schedule cannot have {option}");
@@ -112,9 +116,17 @@ impl Template {
         Ok(self.check_schedule(schedule)?.definition(false)?.to_string())
     }
 
+    /// Returns the options that this task's scheduled jobs cannot have.
+    fn single_use(&self) -> impl Iterator<Item = &'static str> {
+        let lifetime = self.0.given.get("key_until");
+        let keeps_key = lifetime.is_some_and(|until| *until == KeyUntil::Finished.as_str());
+        KEY_OPTIONS.into_iter().filter(move |_| !keeps_key).chain(SINGLE_USE)
+    }
+
     /// Returns the template without the options of a single submission.
     fn recurring(&self) -> Template {
-        Template::new(Definition { given: self.0.given.without(SINGLE_USE), ..(*self.0).clone() })
+        let given = self.0.given.without(self.single_use());
+        Template::new(Definition { given, ..(*self.0).clone() })
     }
 
     fn check_schedule(&self, schedule: GivenSchedule) -> Result<Declaration, Error> {
@@ -146,7 +158,7 @@ impl Declaration {
         let template = self.template.resolve();
         let mut definition = json!(self.schedule);
         let Definition { name, aliases, options, .. } = &*template.0;
-        let options = template.with_keys(options.clone()?, &self.schedule.keys)?;
+        let options = template.with_keys(options.clone()?, &self.schedule.keys)?.with_job_key(name);
         definition["task"] = name.as_str().into();
         definition["options"] = options.changed().into();
         if is_declared && self.schedule.name == *name {

@@ -14,7 +14,7 @@ use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::invalid_argument;
 use crate::base::turns::in_turn;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::handles::queue::{TaskQueue, only_task};
+use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::schedule::definition::ScheduleDefinition;
 use crate::tasks::model::schedule::record::{ScheduleRecord, ScheduleStatus};
@@ -140,7 +140,8 @@ impl Schedules {
     }
 
     /// Submits the schedule's task immediately, even if the schedule is paused. The regular due
-    /// times are not affected, and [`crate::Overlap::Skip`] ignores this task.
+    /// times are not affected, and [`crate::Overlap::Skip`] ignores this task. If an unfinished
+    /// task has the schedule's key, the call returns that task.
     ///
     /// # Errors
     /// Returns the same errors as [`Schedules::pause`].
@@ -149,7 +150,7 @@ impl Schedules {
         let found = retry_on_disconnect(&self.client, || self.read(&path)).await?;
         let ScheduleRecord { head, payload } = existing(name, &path, found.unzip().0)?;
         let queue = TaskQueue::new(self.client.clone(), self.layout.root());
-        queue.submit_records(vec![(head.task, payload)]).await.and_then(only_task)
+        queue.submit_scheduled(head.task, payload).await
     }
 
     async fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {

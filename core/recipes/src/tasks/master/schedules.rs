@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Watch};
 use tokio::sync::Mutex;
@@ -20,13 +20,14 @@ use crate::base::session::{ErrorClass, classify, wait_for_watch};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::master::schedules::set_back::{Continuation, SetBack};
+use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::model::schedule::definition::Overlap;
 use crate::tasks::model::schedule::due::Plan;
 use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::overlap::{LatestTasks, submission_id};
-use crate::tasks::operations::submission::{Admission, new_task_path};
+use crate::tasks::operations::submission::{Admission, Enclosed};
 use crate::tasks::record::TaskHead;
 
 /// Submits the tasks of all schedules, using one multi for each due time.
@@ -97,8 +98,9 @@ impl<'a> Submitter<'a> {
         loop {
             match attempt().await {
                 Ok(done) => return done,
-                // The schedule was modified or removed, or another master is the leader.
-                Err(error) if matches!(error.kind(), Protocol(BadVersion | NoNode)) => {}
+                // The schedule or its key has changed, or another master is the leader.
+                Err(error)
+                    if matches!(error.kind(), Protocol(BadVersion | NoNode | NodeExists)) => {}
                 Err(error) if classify(&error) == ErrorClass::Rejected => {
                     tracing::warn!(%error, "cannot submit scheduled tasks; retrying");
                 }
@@ -167,15 +169,16 @@ impl<'a> Submitter<'a> {
         // Each due time writes the schedule once, which advances its version by one.
         for (count, due) in (0..).zip(due) {
             let version = stat.version.wrapping_add(count);
-            if record.overlap() == Overlap::Skip
-                && let Some(task) = self.latest.unfinished(name, &mut record).await?
-            {
-                record.mark_skipped(due);
-                bulk::multi(self.client, self.update_ops(name, &record, version)).await?;
+            let previous = match record.overlap() {
+                Overlap::Skip => self.latest.unfinished(name, &mut record).await?,
+                Overlap::Allow => None,
+            };
+            if let Some(task) = previous {
+                self.skip(name, &mut record, due, version).await?;
                 tracing::info!(name, due, %task, "skipped a run; the previous task is unfinished");
-            } else {
-                record.mark_submitted(due)?;
-                self.submit(name, &record, version).await?;
+            } else if !self.submit(name, &mut record, due, version).await? {
+                self.skip(name, &mut record, due, version).await?;
+                tracing::info!(name, due, "skipped a run; an unfinished task has its key");
             }
         }
         Ok(Change::Advanced)
@@ -247,10 +250,30 @@ impl<'a> Submitter<'a> {
         vec![check, MultiOp::SetData { path, data, version }]
     }
 
-    /// Writes the schedule and submits the task for its last due time.
-    async fn submit(&self, name: &str, record: &ScheduleRecord, version: i32) -> Result<(), Error> {
-        let ScheduleRecord { head, payload } = record;
-        let id = submission_id(name, head.last_ms);
+    /// Writes the schedule without a task for `due`.
+    async fn skip(
+        &self,
+        name: &str,
+        record: &mut ScheduleRecord,
+        due: i64,
+        version: i32,
+    ) -> Result<(), Error> {
+        record.mark_skipped(due);
+        bulk::multi(self.client, self.update_ops(name, record, version)).await.map(drop)
+    }
+
+    /// Writes the schedule and submits the task for `due`. Returns `false` and does neither if an
+    /// unfinished task has the schedule's key.
+    async fn submit(
+        &self,
+        name: &str,
+        record: &mut ScheduleRecord,
+        due: i64,
+        version: i32,
+    ) -> Result<bool, Error> {
+        let &Submitter { client, layout, .. } = self;
+        let ScheduleRecord { head, payload } = &*record;
+        let id = submission_id(name, due);
         let submitted = now(self.client);
         let mut task = TaskHead { id, ..head.task.clone() };
         task.history.submitted_ms = submitted;
@@ -261,12 +284,22 @@ impl<'a> Submitter<'a> {
             .await
             .admit_to_quota(self.client, self.layout, task.iter(), Instant::now())
             .await?;
-        let creator = self.layout.creator(self.client).await?;
-        let path = new_task_path(self.client, self.layout).await?;
+
+        let [(task, payload)] = &task;
+        let mut creation = Vec::new();
+        let policy = KeyPolicy::SCHEDULED;
+        let key =
+            Enclosed::plan(client, layout, task, payload, policy, true, &mut creation).await?;
+        if creation.is_empty() {
+            return Ok(false);
+        }
+
+        record.mark_submitted(due)?;
         let mut ops = self.update_ops(name, record, version);
-        ops.push(creator.new_task_op(path, &task[0].0, payload));
-        let submitted = bulk::multi(self.client, ops).await;
+        ops.extend(creation);
+        let submitted = bulk::multi(client, ops).await;
         self.latest.on_submit_reply(name, &submitted);
-        submitted.map(drop)
+        key.finish(client, &submitted?);
+        Ok(true)
     }
 }

@@ -134,7 +134,8 @@ impl TaskOptions {
     }
 
     /// Sets how long an earlier task with the same key prevents this submission from creating a new
-    /// one. The new task then takes the key over. Schedules ignore this option.
+    /// one. The new task then takes the key over. A schedule can have a key only with
+    /// [`KeyUntil::Finished`].
     pub fn key_until(self, until: KeyUntil) -> TaskOptions {
         TaskOptions { key_until: until.as_str().to_owned(), ..self }
     }
@@ -399,9 +400,14 @@ impl TaskOptions {
 
     /// Rejects the options that only apply to a single submission.
     pub(crate) fn check_schedulable(&self) -> Result<(), Error> {
-        if self.key.is_some() || self.delay_ms > 0 || self.not_before_ms.is_some() {
-            let message = "a schedule cannot set key, delay_ms or not_before_ms: each of its \
-                           tasks is submitted once, when it is due";
+        if self.delay_ms > 0 || self.not_before_ms.is_some() {
+            let message = "a schedule cannot set delay_ms or not_before_ms: each of its tasks is \
+                           submitted when it is due";
+            return Err(invalid_argument(message));
+        }
+        if self.key.is_some() && (self.replace || self.key_lifetime()? != KeyUntil::Finished) {
+            let message =
+                "a schedule can set key only with key_until finished, and without replace";
             return Err(invalid_argument(message));
         }
         if self.has_inputs() {

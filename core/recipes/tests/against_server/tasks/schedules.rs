@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use pinfold_client::Client;
 use pinfold_recipes::{
-    MissedTimes, Overlap, ScheduleDefinition, Schedules, TaskOptions, TaskQueue,
+    KeyUntil, MissedTimes, Overlap, ScheduleDefinition, Schedules, TaskOptions, TaskQueue,
 };
 
 use crate::fixture::{
@@ -219,6 +219,34 @@ async fn schedule_can_be_added_replaced_and_removed() {
         let error = outcome.expect_err("schedule was removed");
         assert_eq!((error.name(), error.path()), ("NO_NODE", Some(path.as_str())));
     }
+}
+
+#[tokio::test]
+async fn schedule_skips_its_due_times_while_a_task_has_its_key() {
+    let fixture = Fixture::start();
+    let root = fixture.root("app");
+    let client = fixture.client().await;
+    let queue = TaskQueue::new(client.clone(), &root);
+    let schedules = Schedules::new(client.clone(), &root);
+    let path = format!("{root}/schedules/import");
+    let keyed = TaskOptions::new().key("catalogue").key_until(KeyUntil::Finished);
+    let by_hand = queue.submit_with("p".into(), keyed.clone()).await.expect("submit");
+    let definition = often("import").options(keyed.clone());
+    schedules.add(&definition).await.expect("add the schedule");
+    assert_eq!(schedules.list().await.expect("list the schedules")[0].schedule, definition);
+
+    let _master = start_master(&client, &root, "m").await;
+    wait_for_writes(&client, &path, 3).await;
+    assert_eq!(due_times(&client, &root, "import").await, [0; 0]);
+    assert_eq!(schedules.run("import").await.expect("run the schedule"), by_hand);
+
+    queue.cancel(&by_hand, "").await.expect("cancel");
+    waiting(&client, &root, 1).await;
+    wait_for_writes(&client, &path, 3).await;
+    assert_eq!(due_times(&client, &root, "import").await.len(), 1);
+    let scheduled = queue.submit_with("p".into(), keyed).await.expect("submit");
+    assert_eq!(queue.claim("w").await.expect("claim").task, scheduled);
+    assert_eq!(queue.counts().await.expect("count the tasks").waiting, 0);
 }
 
 #[tokio::test]

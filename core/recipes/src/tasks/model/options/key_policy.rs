@@ -56,6 +56,10 @@ pub(crate) enum KeyDecision {
 }
 
 impl KeyPolicy {
+    /// The policy of a schedule's tasks.
+    pub(crate) const SCHEDULED: KeyPolicy =
+        KeyPolicy { until: KeyUntil::Finished, replaces: false };
+
     pub(crate) fn decide(self, holder: HolderStage) -> KeyDecision {
         match (holder, self.until) {
             (HolderStage::Unstarted, _) if self.replaces => KeyDecision::Replace,

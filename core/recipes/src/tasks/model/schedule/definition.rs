@@ -97,7 +97,8 @@ impl ScheduleDefinition {
         ScheduleDefinition { payload: payload.into(), ..self }
     }
 
-    /// Sets the options of each task. They must not include a key, a delay or a start time.
+    /// Sets the options of each task. They must not include a delay or a start time. A key needs
+    /// [`crate::KeyUntil::Finished`], and a due time is skipped while another task has it.
     pub fn options(self, options: TaskOptions) -> ScheduleDefinition {
         ScheduleDefinition { options, ..self }
     }

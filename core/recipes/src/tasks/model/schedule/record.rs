@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::payload::{check_size_limit, decode, encode};
 use crate::tasks::model::options::TaskOptions;
+use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::model::schedule::definition::{
     MAX_SCHEDULED_PAYLOAD, Overlap, ScheduleDefinition,
 };
@@ -220,11 +221,15 @@ impl ScheduleRecord {
             self.plan(now_ms).ok().and_then(|plan| plan.due.first().copied().or(plan.next));
         let overlap = self.overlap();
         let ScheduleHead { timing, missed, task, last_ms, is_paused, .. } = self.head;
+        let mut options = TaskOptions::from_head(&task);
+        if options.key.is_some() {
+            options = options.key_until(KeyPolicy::SCHEDULED.until);
+        }
         let schedule = ScheduleDefinition::new(&name, timing)
             .missed(missed)
             .overlap(overlap)
             .payload(self.payload)
-            .options(TaskOptions::from_head(&task));
+            .options(options);
         ScheduleStatus {
             name,
             schedule,
