@@ -59,7 +59,8 @@ pub const MAX_KEY: usize = 255;
 /// The maximum size of a progress report, in bytes.
 pub const MAX_PROGRESS: usize = 16_384;
 
-/// The maximum length of a stored failure reason, in bytes. Longer reasons are truncated.
+/// The maximum length of a stored failure reason, in bytes after JSON escaping. Longer reasons are
+/// truncated.
 pub(crate) const MAX_REASON: usize = 4_096;
 
 /// The maximum length of a stored stack trace, in bytes after JSON escaping. The middle of a longer
@@ -651,13 +652,9 @@ pub(crate) fn worker_head(data: &Bytes) -> Option<WorkerHead> {
     decode::<WorkerHead>(data).ok().map(|(head, _)| head)
 }
 
-/// Truncates `reason` to at most `MAX_REASON` bytes, at a character boundary.
+/// Truncates `reason` to at most `MAX_REASON` bytes of JSON, at a character boundary.
 pub(crate) fn truncate_reason(reason: &str) -> &str {
-    let mut end = reason.len().min(MAX_REASON);
-    while !reason.is_char_boundary(end) {
-        end -= 1;
-    }
-    &reason[..end]
+    &reason[..json_prefix_len(reason.chars(), MAX_REASON)]
 }
 
 /// Shortens `trace` to at most `MAX_TRACE` bytes by removing its middle. Both ends are kept,
@@ -668,8 +665,12 @@ pub(crate) fn truncate_trace(trace: &str) -> String {
     }
     let half = (MAX_TRACE - 2 * TRUNCATION_MARKER.len()) / 2;
     let begin = json_prefix_len(trace.chars(), half);
-    let end = json_prefix_len(trace.chars().rev(), half);
-    [&trace[..begin], TRUNCATION_MARKER, &trace[trace.len() - end..]].concat()
+    [&trace[..begin], TRUNCATION_MARKER, json_suffix(trace, half)].concat()
+}
+
+/// Returns the longest end of `text` that fits into `room` bytes once it is escaped for JSON.
+pub fn json_suffix(text: &str, room: usize) -> &str {
+    &text[text.len() - json_prefix_len(text.chars().rev(), room)..]
 }
 
 /// Returns how much of `chars` fits into `room` bytes once it is escaped for JSON. The result is

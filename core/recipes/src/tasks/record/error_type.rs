@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Cause, DeadHead, History, LastFailure};
+use super::{Cause, DeadHead, History, LastFailure, json_prefix_len};
 
 /// The maximum length of a stored type, in bytes. Longer names are truncated.
 const MAX_ERROR_TYPE: usize = 255;
@@ -53,9 +53,9 @@ impl DeadHead {
     }
 }
 
-/// Truncates `name` to at most `MAX_ERROR_TYPE` bytes, at a character boundary.
+/// Truncates `name` to at most `MAX_ERROR_TYPE` bytes of JSON, at a character boundary.
 pub(crate) fn truncate_error_type(name: &str) -> &str {
-    &name[..name.floor_char_boundary(MAX_ERROR_TYPE)]
+    &name[..json_prefix_len(name.chars(), MAX_ERROR_TYPE)]
 }
 
 /// Returns the name of the exception's class, or an empty string if a failure had no exception.

@@ -1,6 +1,7 @@
 //! Forwards a job's standard error to pinfold's standard error while the job runs.
 
 use pinfold_recipes::TaskId;
+use pinfold_recipes::internal::json_suffix;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::task::spawn_blocking;
 
@@ -50,7 +51,8 @@ impl Log {
             let excess = self.last.len().saturating_sub(MAX_REASON_BYTES);
             self.last.drain(..excess);
             if read == 0 && buffer.is_empty() {
-                return String::from_utf8_lossy(&self.last).trim().to_owned();
+                let tail = String::from_utf8_lossy(&self.last);
+                return json_suffix(tail.trim(), MAX_REASON_BYTES).to_owned();
             }
         }
     }

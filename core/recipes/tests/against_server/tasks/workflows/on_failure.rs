@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use pinfold_recipes::{KeyLimit, KeyUntil, TaskId, TaskOptions};
+use pinfold_recipes::internal::HandlerOutcome;
+use pinfold_recipes::{
+    Failure, KeyLimit, KeyUntil, MAX_KEY, MAX_METADATA, MAX_PAYLOAD, TaskId, TaskOptions,
+};
 
 use super::{Flow, id, plain, stuck};
 use crate::fixture::next_assignment;
@@ -37,6 +40,28 @@ async fn failure_task_has_its_own_options() {
     assert!(flow.waits_for(&id(3)).await.contains("\"alert\""));
     flow.raise_alert(plain().delay(Duration::from_secs(600))).await;
     assert_eq!(flow.waits_for(&id(5)).await, "the task is not due yet");
+}
+
+#[tokio::test]
+async fn largest_task_can_fail_with_any_error() {
+    let flow = Flow::start(1).await;
+    let key = || "k".repeat(MAX_KEY);
+    let limit = KeyLimit { key: key(), max_running: 1, ..KeyLimit::default() };
+    let metadata = |name, room: usize| [(name, "m".repeat(room - r#"{"a":""}"#.len()))];
+    let largest = || plain().key(key()).fairness_key(key()).limit(limit.clone());
+    let alert = largest().key("a".repeat(MAX_KEY)).metadata(metadata("b", 3_000));
+    let options = largest().metadata(metadata("a", MAX_METADATA));
+    let options = options.on_failure("alert").on_failure_options(alert);
+    let task = flow.queue.submit_with(vec![7; MAX_PAYLOAD].into(), options).await.expect("submit");
+
+    let held = next_assignment(&flow.worker).await;
+    let text = || "\0".repeat(20_000);
+    let failure = Failure::fatal(text());
+    let outcome =
+        HandlerOutcome::Failed { failure, trace: text(), error_type: Some(text()), delay: None };
+    flow.worker.host().finish(&held, outcome).await.expect("fail the task");
+    assert!(flow.reason(&task).await.starts_with('\0'));
+    assert_eq!(flow.next_alert().await["id"], task.as_str());
 }
 
 #[tokio::test]
