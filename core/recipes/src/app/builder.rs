@@ -11,7 +11,7 @@ use super::{App, Inner};
 use crate::base::session::invalid_argument;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::millis;
-use crate::tasks::runner::DEFAULT_KEEP_RESULTS;
+use crate::tasks::operations::retention::periods::DEFAULT_KEEP_RESULTS;
 use crate::tasks::runner::worker::GRACE_PERIOD;
 
 /// Configures an [`App`]. [`App::builder`] returns one.

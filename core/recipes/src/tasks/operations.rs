@@ -26,6 +26,7 @@ pub(crate) mod retry;
 pub(crate) mod row_receipts;
 pub(crate) mod scan;
 pub(crate) mod settlement;
+pub(crate) mod shared_record;
 pub(crate) mod status;
 pub(crate) mod submission;
 pub(crate) mod waiting;

@@ -8,7 +8,7 @@ use super::dialect::Dialect;
 use super::given::Given;
 use crate::base::session::invalid_argument;
 use crate::tasks::model::options::millis;
-use crate::tasks::runner::DEFAULT_KEEP_RESULTS;
+use crate::tasks::operations::retention::periods::DEFAULT_KEEP_RESULTS;
 
 /// The limits that an App's masters enforce. 0 means no limit.
 #[derive(Debug, Serialize)]

@@ -16,6 +16,7 @@ pub(super) const LIMITS: &str = "limits";
 pub(super) const PAUSED: &str = "paused";
 pub(super) const FUNCTIONS: &str = "functions";
 pub(super) const ALIASES: &str = "aliases";
+pub(super) const RETENTION: &str = "retention";
 pub(super) const RESTING: &str = "resting";
 pub(super) const KEEP_IDS: &str = "keep-ids";
 // No client uses these two, but stored queues can have them.

@@ -7,6 +7,8 @@
 //! order only while T is old enough for one of them to have expired. It keeps an index of the
 //! records that it has passed, and a watch event reports each record that appears among them.
 //!
+//! If tasks have different periods, the walk follows the shortest, and reads each record's header.
+//!
 //! A result with its own retention can expire before the walk reaches it. The worker therefore
 //! writes such a result twice, which causes an event and leaves a version above 0. It also writes
 //! the parent znode, so that a new master knows whether it must *search* for such results.
@@ -30,6 +32,7 @@ use crate::tasks::master::failed_tasks::FailedTasks;
 use crate::tasks::master::pins::Pins;
 use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::retention::records::{BATCH_LEN, Deleted, Record};
+use crate::tasks::operations::retention::task_periods::Ages;
 use crate::tasks::operations::retention::{RetentionSweep, millis};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
@@ -40,17 +43,17 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The pause for each record that was read only to be indexed. It leaves the server to the tasks.
 const PAUSE_PER_KEPT_RECORD: Duration = Duration::from_micros(150);
 /// The delay before the master starts over after an error.
-const RETRY_DELAY: Duration = Duration::from_secs(5);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// A record that is further in the future predates a step back of the servers' clock.
 const CLOCK_TOLERANCE_MS: i64 = 1_000;
 /// A record that is kept for this long takes no room in the index.
 const FOREVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// The limits on the records of one kind.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Policy {
-    /// The age at which a record is deleted, unless its task has set another.
-    pub(crate) age: Option<Duration>,
+    /// The ages at which records are deleted, unless their tasks have set another.
+    pub(crate) ages: Ages,
     /// The number of records above which the oldest are deleted.
     pub(crate) max_count: Option<u64>,
 }
@@ -67,15 +70,14 @@ struct Written {
 #[derive(Debug)]
 pub(crate) struct Expiry {
     kind: RecordKind,
-    policy: Policy,
     receipts: Option<Arc<ReceiptKeeper>>,
     /// The records that were created or changed since the last step.
     written: Mutex<Vec<Written>>,
 }
 
 impl Expiry {
-    pub(crate) fn new(kind: RecordKind, policy: Policy) -> Expiry {
-        Expiry { kind, policy, receipts: None, written: Mutex::default() }
+    pub(crate) fn new(kind: RecordKind) -> Expiry {
+        Expiry { kind, receipts: None, written: Mutex::default() }
     }
 
     /// Also keeps the results that the next attempt of a task with receipts may need.
@@ -95,13 +97,23 @@ impl Expiry {
         }
     }
 
+    /// Drops the events that have been noted. The next run finds their records by itself.
+    pub(crate) fn forget_events(&self) {
+        self.written().clear();
+    }
+
     /// Deletes records as they expire. The future can be dropped at any time.
     ///
     /// It survives every error, because the leader loop notices a lost session or leadership.
-    pub(crate) async fn run(&self, sweep: &RetentionSweep, failed: &FailedTasks) -> Infallible {
+    pub(crate) async fn run(
+        &self,
+        sweep: &RetentionSweep,
+        policy: &Policy,
+        failed: &FailedTasks,
+    ) -> Infallible {
         loop {
-            self.written().clear();
-            let Err(error) = self.follow(sweep, failed).await;
+            self.forget_events();
+            let Err(error) = self.follow(sweep, policy, failed).await;
             if classify(&error) == ErrorClass::Rejected && error.op_index() != Some(0) {
                 tracing::warn!(%error, "cannot delete expired task records; retrying later");
             }
@@ -112,9 +124,10 @@ impl Expiry {
     async fn follow(
         &self,
         sweep: &RetentionSweep,
+        policy: &Policy,
         failed: &FailedTasks,
     ) -> Result<Infallible, Error> {
-        let mut state = Sweeper::start(sweep, self.kind, self.policy, failed).await?;
+        let mut state = Sweeper::start(sweep, self.kind, policy, failed).await?;
         state.receipts = self.receipts.as_deref();
         loop {
             let written = std::mem::take(&mut *self.written());
@@ -128,7 +141,7 @@ impl Expiry {
 struct Sweeper<'a> {
     sweep: &'a RetentionSweep,
     kind: RecordKind,
-    policy: Policy,
+    policy: &'a Policy,
     /// The records that are kept beyond the policy, and do not count towards `max_count`.
     pins: &'a Pins,
     failed: &'a FailedTasks,
@@ -157,16 +170,17 @@ impl<'a> Sweeper<'a> {
     async fn start(
         sweep: &'a RetentionSweep,
         kind: RecordKind,
-        policy: Policy,
+        policy: &'a Policy,
         failed: &'a FailedTasks,
     ) -> Result<Sweeper<'a>, Error> {
         let parent = kind.parent_path(&sweep.layout);
         let stat = sweep.client.exists(&parent).await?.unwrap_or_default();
-        // The walk finds every result that is older than the queue's retention.
+        // The walk finds every result that is older than the shortest retention.
         let needs_search = kind == RecordKind::Done
             && stat.mzxid != stat.czxid
             && policy
-                .age
+                .ages
+                .shortest()
                 .is_none_or(|age| stat.mtime.saturating_add(millis(age)) > now(&sweep.client));
         Ok(Sweeper {
             sweep,
@@ -229,7 +243,7 @@ impl<'a> Sweeper<'a> {
     /// Returns `true` if a record that the walk has not passed may have expired.
     fn is_walk_due(&self) -> bool {
         let now_ms = self.now_ms();
-        self.policy.age.is_some_and(|age| {
+        self.policy.ages.shortest().is_some_and(|age| {
             self.horizon_ms == i64::MIN
                 || self.horizon_ms.saturating_add(millis(age)) <= now_ms
                 || self.horizon_ms > now_ms + CLOCK_TOLERANCE_MS
@@ -240,7 +254,7 @@ impl<'a> Sweeper<'a> {
     async fn review_due(&mut self) -> Result<usize, Error> {
         let due = pop_until(&mut self.by_expiry, now(&self.sweep.client), BATCH_LEN.into());
         // Another client may have deleted these records. `review` adds the others again.
-        if let Some(age) = self.policy.age {
+        for &age in self.policy.ages.limits() {
             for (expiry_ms, task) in &due {
                 self.by_age.remove((expiry_ms.saturating_sub(millis(age)), *task));
             }
@@ -280,7 +294,7 @@ impl<'a> Sweeper<'a> {
             self.search = None;
         }
         let mut records = self.read(tasks).await?;
-        records.retain(|record| record.head.is_some());
+        records.retain(|record| record.head.is_some() && record.stat.version != 0);
         self.review(records).await?;
         Ok(len)
     }
@@ -316,20 +330,27 @@ impl<'a> Sweeper<'a> {
         Ok(has_more)
     }
 
-    /// Reads the records of `tasks`, with the headers of those that have their own retention.
+    /// Reads the records of `tasks`, with the headers that determine their retention.
     async fn read(&self, mut tasks: Vec<CompactId>) -> Result<Vec<Record>, Error> {
         tasks.sort_unstable();
         tasks.dedup();
         let mut records = self.sweep.read_stats(&tasks, self.kind).await?;
-        self.sweep.read_heads(&mut records, self.kind, |record| record.stat.version != 0).await?;
+        let is_uniform = self.policy.ages.is_uniform();
+        let needs_head = |record: &Record| !is_uniform || record.stat.version != 0;
+        self.sweep.read_heads(&mut records, self.kind, needs_head).await?;
         Ok(records)
     }
 
     /// Returns the time at which a record expires, or `None` if it never does.
     fn expiry_ms(&self, record: &Record) -> Option<i64> {
-        let own = record.head.as_ref().map(|head| head.keep_result_ms).filter(|ms| *ms > 0);
-        let age =
-            own.map(Duration::from_millis).or(self.policy.age).filter(|age| *age < FOREVER)?;
+        let age = match &record.head {
+            Some(head) if head.keep_result_ms > 0 => {
+                Some(Duration::from_millis(head.keep_result_ms))
+            }
+            Some(head) => self.policy.ages.of(head.function()),
+            None => self.policy.ages.longest(),
+        };
+        let age = age.filter(|age| *age < FOREVER)?;
         Some(record.stat.ctime.saturating_add(millis(age)))
     }
 

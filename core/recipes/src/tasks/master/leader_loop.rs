@@ -5,10 +5,10 @@
 
 mod arrivals;
 mod follow;
+mod retention;
 mod scan;
 mod unsent;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -33,7 +33,7 @@ use crate::tasks::master::backlog::Ready;
 use crate::tasks::master::backlog::hidden::HiddenTasks;
 use crate::tasks::master::call_receipts::ReceiptKeeper;
 use crate::tasks::master::event::MasterEvent;
-use crate::tasks::master::expiry::{Expiry, Policy};
+use crate::tasks::master::expiry::Expiry;
 use crate::tasks::master::failed_tasks::FailedTasks;
 use crate::tasks::master::limiter::WindowWrite;
 use crate::tasks::master::requests::{Reply, is_deposed};
@@ -86,8 +86,9 @@ pub(crate) struct LeaderLoop<'a> {
     pub(crate) leadership: &'a Leadership,
     pub(crate) clock: ClockPoller,
     pub(crate) max_attempts: u32,
-    pub(crate) retention: Policy,
-    pub(crate) dead_retention: Policy,
+    /// The periods of the tasks for which no App has stored any.
+    pub(crate) periods: Periods,
+    pub(crate) max_results: Option<u64>,
     pub(crate) strategy: Option<&'a dyn Strategy>,
     pub(crate) answers: &'a EventQueue<Answer>,
     pub(crate) events: &'a EventQueue<MasterEvent>,
@@ -106,7 +107,6 @@ impl LeaderLoop<'_> {
             biased;
             reason = self.leadership.lost() => TermEnd::Deposed(reason),
             end = self.layout.keep_acl_fresh(self.client, self.lead()) => end,
-            never = self.announce_retention() => match never {},
             never = submitter.run() => match never {},
         }
     }
@@ -118,19 +118,6 @@ impl LeaderLoop<'_> {
             check: Some(self.leadership.check()),
             discards: Arc::default(),
         }
-    }
-
-    /// Tells the submitters how long records are kept, and warns if results accumulate for ever.
-    async fn announce_retention(&self) -> Infallible {
-        let periods = Periods::new(self.retention.age, self.dead_retention.age);
-        if let Err(error) = periods.publish(self.client, self.layout).await {
-            tracing::debug!(%error, "cannot publish the master's retention");
-        }
-        if self.retention.age.is_none() && self.retention.max_count.is_none() {
-            self.sweep().warn_on_many_results().await;
-        }
-        // A failure also affects the leader loop, which reports it.
-        std::future::pending().await
     }
 
     async fn lead(&self) -> TermEnd {
@@ -185,8 +172,8 @@ impl LeaderLoop<'_> {
         let sweep = self.sweep();
         let receipts = Arc::new(ReceiptKeeper::new(scheduler.graph.pins().clone()));
         let expiries = Expiries {
-            results: Expiry::new(RecordKind::Done, self.retention).with_receipts(receipts.clone()),
-            dead: Expiry::new(RecordKind::Dead, self.dead_retention),
+            results: Expiry::new(RecordKind::Done).with_receipts(receipts.clone()),
+            dead: Expiry::new(RecordKind::Dead),
             failed: FailedTasks::new(scheduler.graph.pins().clone()),
             receipts,
         };
@@ -195,8 +182,7 @@ impl LeaderLoop<'_> {
         // A busy `follow` uses up the task's cooperative budget, so it is polled last.
         tokio::select! {
             biased;
-            never = expiries.results.run(&sweep, &expiries.failed) => match never {},
-            never = expiries.dead.run(&sweep, &expiries.failed) => match never {},
+            never = self.expire(&sweep, &expiries) => match never {},
             never = expiries.receipts.run(&sweep) => match never {},
             followed = self.follow(scheduler, watch, states, out) => followed,
         }

@@ -28,11 +28,11 @@ use crate::lock::naming::MASTER;
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::event::MasterEvent;
-use crate::tasks::master::expiry::Policy;
 use crate::tasks::master::leader_loop::{LeaderLoop, TermEnd};
 use crate::tasks::master::strategy::{LeastLoaded, Strategy};
 use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::identity::resolve_id;
+use crate::tasks::operations::retention::periods::Periods;
 use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskId};
 
 /// The configuration of a [`Master`].
@@ -49,7 +49,7 @@ pub struct MasterOptions {
     pub strategy: Option<Arc<dyn Strategy>>,
     /// How long to keep each result. After this time, the master deletes the result and its
     /// idempotence key. The deletion can be late by a second, and a task can set its own time.
-    /// The default, `None`, keeps results forever.
+    /// The tasks of an App have that App's periods. The default, `None`, keeps results forever.
     pub retention: Option<Duration>,
     /// How long to keep each dead letter. After this time, the master deletes the dead letter and
     /// its idempotence key. The default, `None`, keeps dead letters forever.
@@ -296,11 +296,8 @@ impl Candidacy {
             leadership,
             clock: ClockPoller::for_master(&self.client, &self.layout),
             max_attempts: self.options.max_attempts.max(1),
-            retention: Policy {
-                age: self.options.retention,
-                max_count: Some(self.options.max_results).filter(|count| *count > 0),
-            },
-            dead_retention: Policy { age: self.options.dead_retention, max_count: None },
+            periods: Periods::new(self.options.retention, self.options.dead_retention),
+            max_results: Some(self.options.max_results).filter(|count| *count > 0),
             strategy: self.options.strategy.as_deref(),
             answers: &self.answers,
             events: &self.events,

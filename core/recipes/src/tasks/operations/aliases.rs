@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
-use pinfold_client::{Client, CreateMode, Error};
+use pinfold_client::{Client, Error};
 
-use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::shared_record::update_shared;
 use crate::tasks::record::aliases::Aliases;
 
 /// Returns the queue's aliases, or none if the client may not read them.
@@ -22,25 +22,6 @@ pub(crate) async fn declare_aliases(
     tasks: &[String],
     renamed: &BTreeMap<String, String>,
 ) -> Result<(), Error> {
-    let path = layout.aliases();
-    loop {
-        let found = none_if_missing(client.get(&path).await)?;
-        let stored = found.as_ref().map(|(data, _)| Aliases::decode(data)).unwrap_or_default();
-        let declared = stored.declaring(tasks, renamed);
-        let written = match found {
-            _ if declared == stored => return Ok(()),
-            Some((_, stat)) => client.set(&path, declared.encode(), stat.version).await.map(drop),
-            None => {
-                layout.prepare(client).await?;
-                let creator = layout.control_creator(client).await?;
-                let created =
-                    creator.create(client, &path, declared.encode(), CreateMode::Persistent);
-                created.await.map(drop)
-            }
-        };
-        match written {
-            Err(error) if error.is(BadVersion) || error.is(NodeExists) || error.is(NoNode) => {}
-            written => return written,
-        }
-    }
+    let declare = |stored: &Aliases| stored.declaring(tasks, renamed);
+    update_shared(client, layout, &layout.aliases(), declare).await
 }

@@ -6,6 +6,7 @@
 
 pub(crate) mod periods;
 pub(crate) mod records;
+pub(crate) mod task_periods;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::base::payload::{decode, encode};
+use crate::base::payload::decode;
 
 /// The record of the znode `aliases`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -22,10 +22,6 @@ impl Aliases {
     /// Decodes the record. An invalid one has no aliases.
     pub(crate) fn decode(data: &Bytes) -> Aliases {
         decode(data).map(|(aliases, _)| aliases).unwrap_or_default()
-    }
-
-    pub(crate) fn encode(&self) -> Bytes {
-        encode(self, b"")
     }
 
     /// Returns the record after a worker that runs `tasks` has declared `renamed` for them.

@@ -1,19 +1,23 @@
-//! Warns a submitter that expects finished tasks to be kept for longer than the masters keep them,
-//! and a master that keeps them for a shorter time than its predecessor did.
+//! Warns a submitter that expects finished tasks to be kept for longer than the masters keep them.
 //!
-//! The leading master writes its periods to the `master` znode, where they outlast it.
+//! The leading master writes the longest periods that it applies to the `master` znode, where they
+//! outlast it.
 
 use std::time::Duration;
 
 use pinfold_client::{Client, Error};
 use serde::{Deserialize, Serialize};
 
-use crate::base::payload::{decode, encode};
+use crate::base::payload::encode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::wait_for_watch;
 use crate::base::znode::none_if_missing;
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::model::options::millis;
+use crate::tasks::operations::shared_record::decode_shared;
+
+/// How long an App keeps results by default.
+pub(crate) const DEFAULT_KEEP_RESULTS: Duration = Duration::from_secs(24 * 3_600);
 
 /// How long finished tasks are kept, in milliseconds. `None` stands for no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,8 +34,6 @@ struct ShorterPeriod {
     /// The App's option for the period, in Python and Node.
     option: &'static str,
     ms: u64,
-    /// The longer period. `None` stands for no limit.
-    longer_ms: Option<u64>,
 }
 
 impl Periods {
@@ -39,10 +41,22 @@ impl Periods {
         Periods { keep_results_ms: results.map(millis), keep_dead_ms: dead.map(millis) }
     }
 
-    /// Returns the stored periods, or `None` if no master has ever set a limit.
-    async fn read(client: &Client, layout: &Layout) -> Result<Option<Periods>, Error> {
+    pub(crate) fn of_default_app() -> Periods {
+        Periods::new(Some(DEFAULT_KEEP_RESULTS), None)
+    }
+
+    pub(crate) fn of(self, kind: RecordKind) -> Option<Duration> {
+        let period = match kind {
+            RecordKind::Done => self.keep_results_ms,
+            RecordKind::Dead => self.keep_dead_ms,
+        };
+        period.map(Duration::from_millis)
+    }
+
+    /// Returns the periods that the latest master has published.
+    pub(super) async fn read(client: &Client, layout: &Layout) -> Result<Periods, Error> {
         let found = none_if_missing(client.get(&layout.master()).await)?;
-        Ok(found.and_then(|(data, _)| decode(&data).ok()).map(|(periods, _)| periods))
+        Ok(found.map(|(data, _)| decode_shared(&data)).unwrap_or_default())
     }
 
     /// Returns each of these periods that is shorter than its counterpart in `other`.
@@ -58,29 +72,15 @@ impl Periods {
         ];
         pairs.into_iter().filter_map(|(records, option, ms, longer_ms)| {
             let ms = ms.filter(|ms| longer_ms.is_none_or(|longer| longer > *ms))?;
-            Some(ShorterPeriod { records, option, ms, longer_ms })
+            Some(ShorterPeriod { records, option, ms })
         })
     }
 
-    /// Stores these as the masters' periods, and retries after a disconnect. Logs a warning for
-    /// each stored period that becomes shorter.
+    /// Stores these as the masters' periods, and retries after a disconnect.
     pub(crate) async fn publish(self, client: &Client, layout: &Layout) -> Result<(), Error> {
-        let stored = retry_on_disconnect(client, || Periods::read(client, layout)).await?;
-        if stored.unwrap_or_default() == self {
+        if retry_on_disconnect(client, || Periods::read(client, layout)).await? == self {
             return Ok(());
         }
-
-        // The first master of a queue shortens nothing.
-        let shortened = stored.into_iter().flat_map(|stored| self.shorter_than(stored));
-        for ShorterPeriod { records, option, ms, longer_ms } in shortened {
-            let before = longer_ms.map_or_else(|| "forever".to_owned(), |ms| format!("{ms} ms"));
-            tracing::warn!(
-                root = layout.root(),
-                "this master shortens the retention of {records} from {before} to {ms} ms; if \
-                 another App shares the root, give both the same {option}"
-            );
-        }
-
         let path = layout.master();
         retry_on_disconnect(client, || client.set(&path, encode(&self, b""), -1)).await.map(drop)
     }
@@ -110,10 +110,10 @@ impl Periods {
     async fn compare(self, client: &Client, layout: &Layout) -> Result<bool, Error> {
         // The watch precedes the read, so that no later change is missed.
         let watch = client.exists_watch(&layout.master());
-        let applied = Periods::read(client, layout).await?.unwrap_or_default();
+        let applied = Periods::read(client, layout).await?;
 
         let mut has_warned = false;
-        for ShorterPeriod { records, option, ms, .. } in applied.shorter_than(self) {
+        for ShorterPeriod { records, option, ms } in applied.shorter_than(self) {
             has_warned = true;
             tracing::warn!(
                 root = layout.root(),

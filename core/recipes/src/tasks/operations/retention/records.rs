@@ -20,6 +20,7 @@ use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::call_receipt::parent_of;
 use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::needs::Needs;
 
 /// The number of records that are read or deleted together.
 pub(crate) const BATCH_LEN: u16 = 512;
@@ -49,6 +50,10 @@ pub(crate) struct RecordHead {
     /// The retention that the task has set for its result. See `StoredOptions::keep_result_ms`.
     #[serde(rename = "keep")]
     pub(crate) keep_result_ms: u64,
+    /// The function of a result.
+    name: String,
+    /// The needs of the task in a dead letter, which include its function.
+    needs: Needs,
     /// The task in a dead letter.
     task: Option<Box<RecordHead>>,
 }
@@ -62,6 +67,11 @@ impl RecordHead {
     /// Returns the task that has submitted this one with a receipt.
     pub(crate) fn parent(&self) -> Option<TaskId> {
         parent_of(&self.id)
+    }
+
+    /// Returns the name of the task's function, or an empty string if it has none.
+    pub(crate) fn function(&self) -> &str {
+        self.task.as_ref().map_or(&self.name, |task| task.needs.function())
     }
 
     fn key(&self) -> &str {
