@@ -108,6 +108,8 @@ pub(crate) enum Failpoint {
     OutageIgnoresSuccessors,
     /// Keeps the key of an expired record that another task still needs.
     KeepSparedKey,
+    /// Keeps a version of an App from declaring again when another version has ended.
+    DeclareOnlyAtStart,
     /// Lets a partitioner's run release a revoked item while its work is still running.
     ReleaseRunningItem,
     /// Lets a partitioner divide evenly although another member does not.
@@ -161,6 +163,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::CancelDeletesAssignment => "cancel-deletes-assignment",
         Failpoint::OutageIgnoresSuccessors => "outage-ignores-successors",
         Failpoint::KeepSparedKey => "keep-spared-key",
+        Failpoint::DeclareOnlyAtStart => "declare-only-at-start",
         Failpoint::AfterNeedsResult => "after-needs-result",
         Failpoint::SkipDiscards => "skip-discards",
         Failpoint::ReplayRenames => "replay-renames",

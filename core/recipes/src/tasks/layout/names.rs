@@ -17,6 +17,7 @@ pub(super) const PAUSED: &str = "paused";
 pub(super) const FUNCTIONS: &str = "functions";
 pub(super) const ALIASES: &str = "aliases";
 pub(super) const RETENTION: &str = "retention";
+pub(super) const VERSIONS: &str = "versions";
 pub(super) const RESTING: &str = "resting";
 pub(super) const KEEP_IDS: &str = "keep-ids";
 // No client uses these two, but stored queues can have them.
@@ -27,7 +28,7 @@ const STANDBY: &str = "standby";
 pub(crate) const QUEUE_MARKS: [&str; 4] = [ASSIGN, TASKS, MASTER, WORKERS];
 
 /// The other children that can have children of their own.
-pub(crate) const OTHER_PARENTS: [&str; 13] = [
+pub(crate) const OTHER_PARENTS: [&str; 14] = [
     DEAD, FUNCTIONS, KEYS, LIMITS, OUTBOX, PROGRESS, RECEIPTS, RESTING, RESULTS, SCHEDULES, SCOUT,
-    STANDBY, SUBMITTERS,
+    STANDBY, SUBMITTERS, VERSIONS,
 ];

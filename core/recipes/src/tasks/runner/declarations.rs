@@ -1,0 +1,295 @@
+//! Keeps the schedules, aliases and retention of an App stored for as long as its workers run.
+//!
+//! Every worker declares them when it starts. A [version](super::versions) declares them again when
+//! it returns after it has lost all its workers, and when a related version has lost its last one.
+//! The departure of any other worker changes nothing, so a rolling update does not alternate
+//! between two versions.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use futures::future::try_join3;
+use pinfold_client::ErrorCode::QuotaExceeded;
+use pinfold_client::{AddWatchMode, Client, Error, Watch};
+use tokio::time::sleep;
+
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::owned_znode::OwnedZnode;
+use crate::base::retry::{Backoff, retry_on_disconnect, retry_until_room};
+use crate::base::session::{ErrorClass, classify, invalid_argument};
+use crate::base::znode::parent;
+use crate::tasks::handles::schedules::Schedules;
+use crate::tasks::handles::schedules::declared::OtherVersions;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::aliases::declare_aliases;
+use crate::tasks::operations::retention::task_periods::TaskPeriods;
+use crate::tasks::operations::shared_record::update_shared;
+use crate::tasks::runner::AppHost;
+use crate::tasks::runner::versions::{StoredVersion, Version};
+use crate::tasks::worker::worker::Worker;
+
+/// The pause after the servers have rejected a request, for example because a quota is full.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// The declarations of one worker. Dropping them removes the worker from its version.
+pub(super) struct Declarations {
+    app: AppHost,
+    layout: Layout,
+    client: Client,
+    /// `None` if the App's language cannot declare schedules.
+    version: Option<Version>,
+    /// The worker's znode in its version, unless it has been lost or could not be created.
+    member: Option<OwnedZnode>,
+    /// The paths of the related versions that had workers at the last look.
+    related: BTreeSet<String>,
+    /// Whether the worker must declare again.
+    is_due: bool,
+}
+
+impl Declarations {
+    /// Stores the declarations of `app` for a worker that starts.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if a running App that shares no task with `app` has one of its
+    /// schedules' names, and the errors of [`Schedules::declare_definitions`].
+    pub(super) async fn store(app: &AppHost, client: &Client) -> Result<Declarations, Error> {
+        let layout = Layout::new(&app.root);
+        let schedules = Schedules::new(client.clone(), &app.root);
+        let records = app.schedules.as_ref().map(|all| schedules.declared_records(&app.tasks, all));
+        let version = records.transpose()?.map(|records| Version::new(&layout, app, &records));
+
+        // The worker joins before it reads the others, so that two Apps cannot miss each other.
+        let mut member = None;
+        let mut others = Vec::new();
+        if let Some(version) = &version {
+            let joined = tolerate(version.join(client).await, "register the App's version")?;
+            member = joined.map(|(member, _)| member);
+            others = retry_on_disconnect(client, || version.others(client)).await?;
+            check_names(version, &others)?;
+        }
+
+        let declarations = Declarations {
+            app: app.clone(),
+            layout,
+            client: client.clone(),
+            version,
+            member,
+            related: BTreeSet::new(),
+            is_due: false,
+        };
+        declarations.declare(&others).await?;
+        Ok(declarations)
+    }
+
+    /// Declares again whenever that is needed, until `worker` drains.
+    pub(super) async fn maintain(mut self, worker: &Worker) -> Infallible {
+        loop {
+            let client = tokio::select! {
+                biased;
+                client = worker.wait_for_registration() => client,
+                never = self.follow_session(worker) => match never {},
+            };
+            if client != self.client {
+                self.member = None;
+                self.client = client;
+            }
+            // Without a version, a worker cannot tell whether the servers have lost data.
+            self.is_due |= self.version.is_none();
+        }
+    }
+
+    async fn follow_session(&mut self, worker: &Worker) -> Infallible {
+        let mut backoff = Backoff::new();
+        while !worker.is_draining() {
+            match self.follow(worker).await {
+                Ok(()) => backoff.wait().await,
+                Err(error) if classify(&error) == ErrorClass::Rejected => {
+                    tracing::debug!(%error, "cannot keep the App's declarations; retrying later");
+                    sleep(RETRY_DELAY).await;
+                }
+                Err(_) if backoff.wait_connected(&self.client).await.is_err() => break,
+                Err(_) => {}
+            }
+        }
+        pending().await
+    }
+
+    /// Follows the versions until the connection or the worker's znode is lost.
+    async fn follow(&mut self, worker: &Worker) -> Result<(), Error> {
+        let client = &self.client.clone();
+        if let (Some(version), None) = (&self.version, &self.member) {
+            let (member, is_first) = version.join(client).await?;
+            self.member = Some(member);
+            self.is_due |= is_first;
+        }
+        if self.is_due {
+            self.declare(&self.others().await?).await?;
+            self.is_due = false;
+        }
+
+        let (Some(version), Some(member)) = (&self.version, &self.member) else {
+            return pending().await;
+        };
+        let member = member.path().to_owned();
+        if version.wait_for_turn(client, &member).await? {
+            // A restored watch would not report what has changed during the disconnect.
+            let mut states = client.states();
+            states.mark_unchanged();
+            let mode = AddWatchMode::PersistentRecursive;
+            let mut watch = client.add_watch(&self.layout.versions(), mode).await?;
+            while client.exists(&member).await?.is_some() {
+                self.succeed_departed(worker).await?;
+                tokio::select! {
+                    biased;
+                    _ = states.changed() => return Ok(()),
+                    has_changed = next_change(&mut watch, &member) => if !has_changed {
+                        return Ok(());
+                    },
+                }
+            }
+        }
+        self.member = None;
+        Ok(())
+    }
+
+    /// Declares again if a related version has lost its last worker, and deletes its znode.
+    async fn succeed_departed(&mut self, worker: &Worker) -> Result<(), Error> {
+        let others = self.others().await?;
+        let Some(version) = &self.version else { return Ok(()) };
+        let related = others.iter().filter(|other| version.is_related_to(other));
+        let (running, departed): (Vec<_>, Vec<_>) = related.partition(|other| other.has_workers);
+        let running: BTreeSet<_> = running.iter().map(|other| other.path.clone()).collect();
+        if worker.is_draining() {
+            return Ok(());
+        }
+
+        // A third version may already have deleted the znode of one that has departed.
+        if (!departed.is_empty() || !self.related.is_subset(&running))
+            && !is_planted(&self.client, Failpoint::DeclareOnlyAtStart)
+        {
+            self.declare(&others).await?;
+        }
+        self.related = running;
+        for other in departed {
+            match self.client.delete(&other.path, -1).await {
+                // The version has returned, or another worker has deleted it.
+                Err(error) if classify(&error) == ErrorClass::Rejected => {}
+                deleted => deleted?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn others(&self) -> Result<Vec<StoredVersion>, Error> {
+        let Some(version) = &self.version else { return Ok(Vec::new()) };
+        retry_on_disconnect(&self.client, || version.others(&self.client)).await
+    }
+
+    async fn declare(&self, others: &[StoredVersion]) -> Result<(), Error> {
+        let stores =
+            try_join3(self.store_schedules(others), self.store_aliases(), self.store_periods());
+        Box::pin(stores).await.map(drop)
+    }
+
+    async fn store_schedules(&self, others: &[StoredVersion]) -> Result<(), Error> {
+        let Some(declared) = &self.app.schedules else { return Ok(()) };
+        let schedules = Schedules::new(self.client.clone(), &self.app.root);
+        let mut known = self.summarize(others);
+        loop {
+            schedules.declare_beside(&self.app.tasks, declared, &known).await?;
+            if declared.is_empty() {
+                return Ok(());
+            }
+            // A version that has just started may have moved a schedule that is now stored twice.
+            let latest = self.summarize(&self.others().await?);
+            if latest.later_names.is_subset(&known.later_names) {
+                return Ok(());
+            }
+            known = latest;
+        }
+    }
+
+    fn summarize(&self, others: &[StoredVersion]) -> OtherVersions {
+        let running = others.iter().filter(|other| other.has_workers);
+        let renames = others.iter().flat_map(|other| other.manifest.renamed.clone());
+        let tasks = &self.app.tasks;
+        OtherVersions {
+            schedules: running.flat_map(|other| other.manifest.schedules.clone()).collect(),
+            later_names: renames
+                .filter(|(former, later)| tasks.contains(former) && !tasks.contains(later))
+                .collect(),
+        }
+    }
+
+    async fn store_aliases(&self) -> Result<(), Error> {
+        let Declarations { app, layout, client, .. } = self;
+        if app.schedules.is_none() {
+            return Ok(());
+        }
+        let declare = || declare_aliases(client, layout, &app.tasks, &app.aliases);
+        let stored = retry_on_disconnect(client, declare).await;
+        tolerate(stored, "store the tasks' aliases for the command line").map(drop)
+    }
+
+    /// Stores the periods of the App's tasks. If there is no room, continues in the background.
+    async fn store_periods(&self) -> Result<(), Error> {
+        const ACTION: &str = "store the retention of the App's tasks";
+        match store_periods(&self.client, &self.layout, &self.app).await {
+            Err(error) if error.is(QuotaExceeded) => {}
+            stored => return tolerate(stored, ACTION).map(drop),
+        }
+        let (client, layout, app) = (self.client.clone(), self.layout.clone(), self.app.clone());
+        tokio::spawn(async move {
+            let stored = retry_until_room(ACTION, || store_periods(&client, &layout, &app)).await;
+            drop(tolerate(stored, ACTION));
+        });
+        Ok(())
+    }
+}
+
+async fn store_periods(client: &Client, layout: &Layout, app: &AppHost) -> Result<(), Error> {
+    let path = layout.retention();
+    let is_compiled = app.schedules.is_none();
+    let declare = |stored: &TaskPeriods| stored.declaring(&app.tasks, app.periods(), is_compiled);
+    retry_on_disconnect(client, || update_shared(client, layout, &path, declare)).await
+}
+
+/// Fails if a running App that is unrelated to `version` declares one of its schedules' names.
+fn check_names(version: &Version, others: &[StoredVersion]) -> Result<(), Error> {
+    let strangers =
+        others.iter().filter(|other| other.has_workers && !version.is_related_to(other));
+    let mut taken = strangers.flat_map(|other| &other.manifest.schedules);
+    match taken.find(|name| version.manifest.schedules.contains(*name)) {
+        Some(name) => Err(invalid_argument(format!(
+            "schedule {name:?}: the running workers of another App declare a schedule with this \
+             name; give the two schedules distinct names, or stop those workers first"
+        ))
+        .with_path(version.path())),
+        None => Ok(()),
+    }
+}
+
+/// Waits for a change of `member` or of another version. Returns `false` if the watch has ended.
+async fn next_change(watch: &mut Watch, member: &str) -> bool {
+    while let Some(event) = watch.next().await {
+        if event.path == member || !event.path.starts_with(parent(member)) {
+            // One look covers the changes that have already been reported.
+            while watch.try_next().is_some() {}
+            return true;
+        }
+    }
+    false
+}
+
+/// Logs a rejection as `cannot {action}`, because a full queue must not stop its workers.
+fn tolerate<T>(outcome: Result<T, Error>, action: &str) -> Result<Option<T>, Error> {
+    match outcome {
+        Err(error) if classify(&error) == ErrorClass::Rejected => {
+            tracing::warn!(%error, "cannot {action}");
+            Ok(None)
+        }
+        outcome => outcome.map(Some),
+    }
+}
