@@ -547,6 +547,10 @@ pub(crate) struct DeadHead {
     /// For a cancelled task, whether its worker has written this record after the handler's end.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) stopped: bool,
+    /// Whether a submit has found the task's key expired. Once the key no longer names the task,
+    /// a later one has taken over its work, so it must not run again.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) superseded: bool,
     #[serde(flatten)]
     pub(crate) unknown: UnknownFields,
 }

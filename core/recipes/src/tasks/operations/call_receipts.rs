@@ -22,7 +22,7 @@ use crate::tasks::layout::listing::FULL_PAGE;
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::discards::{Ending, ending};
 use crate::tasks::operations::inputs::keep_ids;
-use crate::tasks::operations::locate::{Location, is_gone, locate};
+use crate::tasks::operations::locate::{Location, Presence, locate, presence};
 use crate::tasks::operations::submission::find_by_receipt;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::call_receipt::{parent_of, receipt_of};
@@ -103,7 +103,7 @@ impl CallReceiptStore<'_> {
         receipt: &mut Option<(Bytes, Stat)>,
     ) -> Result<(), Error> {
         let &CallReceiptStore { client, layout, .. } = self;
-        if is_gone(client, layout, &task).await?
+        if presence(client, layout, &task).await? == Presence::Gone
             && ending(client, layout, &task).await? == Ending::Discarded
         {
             match client.delete(&layout.receipt(name), 0).await {

@@ -225,20 +225,35 @@ fn read_record(
     })
 }
 
-/// Returns `true` if `task` has provably been deleted or never existed. Unless the task is
-/// assigned, this does not read its data.
-pub(crate) async fn is_gone(
+/// What is known of a task without its record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// The task has provably been deleted or never existed.
+    Gone,
+    Dead,
+    /// The task is elsewhere, or the client may not read it.
+    Other,
+}
+
+/// Looks for `task`. Unless the task is assigned, this does not read its data.
+pub(crate) async fn presence(
     client: &Client,
     layout: &Layout,
     task: &TaskId,
-) -> Result<bool, Error> {
+) -> Result<Presence, Error> {
     let paths = [layout.task(task), layout.result(task), layout.dead_letter(task)];
-    let is_gone = async {
-        let stats = try_join_all(paths.map(|path| client.exists(&path))).await?;
-        Ok(stats.iter().all(Option::is_none)
-            && locate(client, layout, task).await?.is_none_or(|found| found.is_deleted(task)))
+    let look = async {
+        Ok(match try_join_all(paths.map(|path| client.exists(&path))).await?[..] {
+            [.., Some(_)] => Presence::Dead,
+            [None, None, None] => match locate(client, layout, task).await? {
+                Some(found) if !found.is_deleted(task) => Presence::Other,
+                _ => Presence::Gone,
+            },
+            _ => Presence::Other,
+        })
     };
-    is_gone.await.or_else(|error: Error| if error.is(NoAuth) { Ok(false) } else { Err(error) })
+    let unreadable = |error: Error| if error.is(NoAuth) { Ok(Presence::Other) } else { Err(error) };
+    look.await.or_else(unreadable)
 }
 
 /// Finds out why a task was revoked, and returns the cause and the reason.

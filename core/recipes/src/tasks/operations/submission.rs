@@ -20,6 +20,7 @@ mod request;
 mod reuse;
 mod search;
 mod sequencer;
+mod supersession;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::mem::take;

@@ -215,12 +215,14 @@ fn dead_letter_keeps_its_stored_form() {
         failed_input: Some(id("t-01")),
         dependents: Some([id("t-02"), id("t-03")]),
         stopped: true,
+        superseded: true,
         unknown: [("later".into(), 4.into())].into(),
     };
     let json = r#"{
         "attempt":1,"worker":"w1","reason":"no route","trace":"line 1","error_type":"OSError",
         "cause":"deadline","id":"submission","by":"writer","ended":2,"task":{"attempt":3},
-        "failed_input":"t-01","dependents":["t-02","t-03"],"stopped":true,"later":4
+        "failed_input":"t-01","dependents":["t-02","t-03"],"stopped":true,"superseded":true,
+        "later":4
     }"#;
     assert_stored(&head, json);
 }

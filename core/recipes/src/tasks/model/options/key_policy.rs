@@ -8,7 +8,8 @@ pub enum KeyUntil {
     Started,
     /// Until the task has a result or a dead letter.
     Finished,
-    /// Until the task's result or dead letter is deleted.
+    /// Until the task's result or dead letter is deleted. A dead letter holds the key for no longer
+    /// than a result would have been kept.
     #[default]
     Deleted,
 }

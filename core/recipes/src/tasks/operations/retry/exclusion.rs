@@ -30,8 +30,14 @@ pub(super) struct Reservation {
     pub(super) key: Option<GuardedKey>,
 }
 
-/// A claim, or else the unfinished task that stands in its way.
-type Contest = Result<Reservation, TaskId>;
+/// The reason why a task may not be revived.
+enum Obstacle {
+    /// This unfinished task has its key or its schedule.
+    Holder(TaskId),
+    Superseded,
+}
+
+type Contest = Result<Reservation, Obstacle>;
 
 /// The keys and schedules that the tasks of one multi take.
 pub(super) struct Exclusion<'a> {
@@ -58,13 +64,14 @@ impl<'a> Exclusion<'a> {
         letters: &[&DeadTask],
     ) -> Result<Vec<Result<Reservation, String>>, Error> {
         let paths: Vec<_> = letters.iter().map(|letter| self.exclusive_path(letter)).collect();
-        // Only the first task with each key or schedule can get it.
+        // Only the first task with each key or schedule can get it. A task that may have lost its
+        // key for good is judged by itself.
         let mut seen = HashSet::new();
         let mut contests = Vec::with_capacity(letters.len());
         for (letter, path) in letters.iter().zip(&paths) {
-            let is_first = path
-                .as_ref()
-                .is_some_and(|path| !self.holders.contains_key(path) && seen.insert(path));
+            let is_first = path.as_ref().is_some_and(|path| {
+                needs_own_key(letter) || (!self.holders.contains_key(path) && seen.insert(path))
+            });
             contests.push(OptionFuture::from(is_first.then(|| self.contest(letter))));
         }
         let contests = join_all(contests).await;
@@ -72,17 +79,25 @@ impl<'a> Exclusion<'a> {
         let mut admissions = Vec::with_capacity(letters.len());
         for ((letter, path), contest) in letters.iter().zip(paths).zip(contests) {
             let holder = path.as_ref().and_then(|path| self.holders.get(path)).cloned();
-            let contest =
-                contest.transpose()?.or(holder.map(Err)).unwrap_or(Ok(Reservation::default()));
+            let contest = match (contest.transpose()?, holder) {
+                (Some(Ok(reservation)), _) if reservation.ops.is_empty() => Ok(reservation),
+                (Some(Err(obstacle)), _) => Err(obstacle),
+                (_, Some(holder)) => Err(Obstacle::Holder(holder)),
+                (contest, None) => contest.unwrap_or(Ok(Reservation::default())),
+            };
             // A task that has reserved a key or a schedule holds it for the rest of this multi.
             let holder = match &contest {
                 Ok(reservation) => (!reservation.ops.is_empty()).then_some(&letter.task),
-                Err(holder) => Some(holder),
+                Err(Obstacle::Holder(holder)) => Some(holder),
+                Err(Obstacle::Superseded) => None,
             };
             self.holders.extend(path.zip(holder.cloned()));
-            admissions.push(contest.map_err(|holder| match key_of(letter) {
-                "" => format!("{holder} is an unfinished run of its schedule"),
-                _ => format!("{holder} has its key"),
+            admissions.push(contest.map_err(|obstacle| match (obstacle, key_of(letter)) {
+                (Obstacle::Holder(holder), "") => {
+                    format!("{holder} is an unfinished run of its schedule")
+                }
+                (Obstacle::Holder(holder), _) => format!("{holder} has its key"),
+                (Obstacle::Superseded, _) => "a later task with its key supersedes it".to_owned(),
             }));
         }
         Ok(admissions)
@@ -112,7 +127,12 @@ impl<'a> Exclusion<'a> {
         let layout = self.layout;
         let id = &letter.head.id;
         loop {
-            let Some((key, holder)) = Key::read_with_task(client, layout, name).await? else {
+            let found = Key::read_with_task(client, layout, name).await?;
+            let has_key = matches!(&found, Some((_, Some(holder))) if *holder == letter.task);
+            if needs_own_key(letter) && !has_key {
+                return Ok(Err(Obstacle::Superseded));
+            }
+            let Some((key, holder)) = found else {
                 let creator = layout.creator(client).await?;
                 let ops = vec![Key::create_op(&creator, layout, name, id, &letter.task)];
                 return Ok(Ok(Reservation { ops, key: None }));
@@ -122,14 +142,14 @@ impl<'a> Exclusion<'a> {
                 && let Some(found) = locate(client, layout, &holder).await?
             {
                 if matches!(found, Location::Waiting(..) | Location::Assigned { .. }) {
-                    return Ok(Err(holder));
+                    return Ok(Err(Obstacle::Holder(holder)));
                 }
                 // The holder may have been cancelled while it still followed another task.
                 let follows = found.decode(holder).head.scheduling.follows;
                 if let Some(marked) = followed(client, layout, follows).await?
                     && marked.task != letter.task
                 {
-                    return Ok(Err(marked.task));
+                    return Ok(Err(Obstacle::Holder(marked.task)));
                 }
             }
 
@@ -155,12 +175,17 @@ impl<'a> Exclusion<'a> {
         if let Some(holder) = self.latest.unfinished(name, &mut record).await?
             && holder != letter.task
         {
-            return Ok(Err(holder));
+            return Ok(Err(Obstacle::Holder(holder)));
         }
         record.head.retried = CompactId::of(&letter.task);
         let ops = vec![MultiOp::set(layout.schedule(name), record.data(), stat.version)];
         Ok(Ok(Reservation { ops, key: None }))
     }
+}
+
+/// Returns `true` if the task may only run again while its key still names it.
+fn needs_own_key(letter: &DeadTask) -> bool {
+    letter.head.superseded
 }
 
 fn key_of(letter: &DeadTask) -> &str {

@@ -17,12 +17,13 @@ use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
 use super::key::{GuardedKey, Key};
+use super::supersession::{FailedHolder, supersede};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy, KeyUntil};
-use crate::tasks::operations::locate::{Location, is_gone, locate};
+use crate::tasks::operations::locate::{Location, Presence, locate, presence};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::Sequel;
 use crate::tasks::record::starts::StartRecord;
@@ -53,7 +54,11 @@ pub(super) type Holder = (TaskId, String);
 enum ReusePlan {
     Keep,
     Replace(Vec<MultiOp>),
-    TakeOver { follows: Option<CompactId> },
+    TakeOver {
+        follows: Option<CompactId>,
+    },
+    /// The key's task has changed while it was examined.
+    Reconsider,
 }
 
 /// A submitted task whose key is in use.
@@ -91,6 +96,7 @@ impl Duplicate<'_> {
                 None => key.guard(client, layout).await?.map(|key| Resolution::Expired(key, None)),
                 Some(task) => match self.decide(&task).await? {
                     ReusePlan::Keep => Some(Resolution::Existing(task)),
+                    ReusePlan::Reconsider => None,
                     ReusePlan::Replace(mut ops) => key.guard(client, layout).await?.map(|key| {
                         ops.extend(key.transfer_ops(&head.id, &task));
                         Resolution::Replace(Replacement { task, key, ops })
@@ -117,15 +123,15 @@ impl Duplicate<'_> {
             self.head.options.check_key_holder(found.decode(task.clone()).function())?;
         }
 
-        // The default policy only depends on whether the task exists, so its record is not needed.
+        // The default policy only needs the record of a task that has failed.
         if policy == KeyPolicy::default() {
-            let is_free = !is_planted(client, Failpoint::TrustDanglingKey)
-                && is_gone(client, layout, task).await?;
-            // The handler of a deleted task may still be running.
-            return Ok(if is_free {
-                ReusePlan::TakeOver { follows: CompactId::of(task) }
-            } else {
-                ReusePlan::Keep
+            return Ok(match presence(client, layout, task).await? {
+                // The handler of a deleted task may still be running.
+                Presence::Gone if !is_planted(client, Failpoint::TrustDanglingKey) => {
+                    ReusePlan::TakeOver { follows: CompactId::of(task) }
+                }
+                Presence::Dead => self.decide_for_failed(task).await?,
+                _ => ReusePlan::Keep,
             });
         }
 
@@ -144,6 +150,9 @@ impl Duplicate<'_> {
         };
 
         Ok(match decision {
+            KeyDecision::Keep if matches!(found, Location::Dead(..)) => {
+                self.decide_for_failed(task).await?
+            }
             KeyDecision::Keep => ReusePlan::Keep,
             KeyDecision::Replace => ReusePlan::Replace(replacement.unwrap_or_default()),
             KeyDecision::TakeOver if policy.until == KeyUntil::Started => {
@@ -156,6 +165,15 @@ impl Duplicate<'_> {
             KeyDecision::TakeOver => {
                 ReusePlan::TakeOver { follows: found.decode(task.clone()).head.scheduling.follows }
             }
+        })
+    }
+
+    /// Applies [`KeyUntil::Deleted`] to a task that has a dead letter.
+    async fn decide_for_failed(&self, task: &TaskId) -> Result<ReusePlan, Error> {
+        Ok(match Box::pin(supersede(self.client, self.layout, task)).await? {
+            FailedHolder::KeepsKey => ReusePlan::Keep,
+            FailedHolder::Superseded(follows) => ReusePlan::TakeOver { follows },
+            FailedHolder::Changed => ReusePlan::Reconsider,
         })
     }
 
