@@ -110,6 +110,8 @@ pub(crate) enum Failpoint {
     KeepSparedKey,
     /// Keeps a version of an App from declaring again when another version has ended.
     DeclareOnlyAtStart,
+    /// Starts a task again although a later one has replaced it.
+    RestartReplaced,
     /// Lets a partitioner's run release a revoked item while its work is still running.
     ReleaseRunningItem,
     /// Lets a partitioner divide evenly although another member does not.
@@ -164,6 +166,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::OutageIgnoresSuccessors => "outage-ignores-successors",
         Failpoint::KeepSparedKey => "keep-spared-key",
         Failpoint::DeclareOnlyAtStart => "declare-only-at-start",
+        Failpoint::RestartReplaced => "restart-replaced",
         Failpoint::AfterNeedsResult => "after-needs-result",
         Failpoint::SkipDiscards => "skip-discards",
         Failpoint::ReplayRenames => "replay-renames",

@@ -29,4 +29,5 @@ pub(crate) mod settlement;
 pub(crate) mod shared_record;
 pub(crate) mod status;
 pub(crate) mod submission;
+pub(crate) mod succession;
 pub(crate) mod waiting;

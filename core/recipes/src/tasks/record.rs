@@ -150,6 +150,9 @@ pub(crate) struct StoredOptions {
     /// stored record can lack the field, which means `true` for a task with a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) debounced: Option<bool>,
+    /// Whether the task was submitted with `replace`, so that it only starts while it has its key.
+    #[serde(rename = "replace", skip_serializing_if = "is_default")]
+    pub(crate) replaces: bool,
     /// The key by which tasks of one priority take turns.
     #[serde(rename = "fair", skip_serializing_if = "String::is_empty")]
     pub(crate) fairness_key: String,
@@ -209,7 +212,7 @@ pub(crate) struct Scheduling {
     /// The cancelled attempt whose handler must return before the task is assigned again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cancelled_run: Option<CancelledRun>,
-    /// The cancelled task whose key this one has taken, and whose assignment must end first.
+    /// The task whose key this one has taken, and whose assignment must end first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) follows: Option<CompactId>,
 }
@@ -281,9 +284,16 @@ impl TaskHead {
     /// its place. Without its own `max_attempts`, a task gets as many attempts as the master
     /// allows.
     pub(crate) fn may_run_through_outage(&self) -> bool {
-        let StoredOptions { max_attempts, key_limit, exclusive, .. } = &self.options;
+        let StoredOptions { max_attempts, key_limit, exclusive, replaces, .. } = &self.options;
         let is_limited = key_limit.as_ref().is_some_and(|limit| limit.max_running > 0);
-        max_attempts.is_some() && self.is_last_attempt() && !is_limited && !exclusive
+        max_attempts.is_some() && self.is_last_attempt() && !is_limited && !exclusive && !replaces
+    }
+
+    /// Returns `true` if a later task may have replaced this assigned one. A submit overwrites a
+    /// task that has never started, so that can only happen after an assignment or a retry.
+    pub(crate) fn may_be_replaced(&self) -> bool {
+        self.options.replaces
+            && (self.scheduling.assignments > 1 || self.history.last_failure.is_some())
     }
 
     /// Returns the keys whose limits the task counts against: its own, and that of its function.

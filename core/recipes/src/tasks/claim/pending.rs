@@ -101,7 +101,7 @@ impl PendingClaim {
             }
 
             let mut payload = held_task.payload.clone();
-            if held_task.has_placeholders() {
+            if held_task.needs_resolution() {
                 match Box::pin(held_task.resolve_payload(client, FxHashMap::default())).await {
                     Ok(resolved) => payload = resolved,
                     Err(Unresolved::Interrupted(error)) => return Err(error),

@@ -129,7 +129,7 @@ impl Inspector<'_> {
         let predecessor = follows.and_then(|other| self.locate(&other.expand()).ok());
 
         let explain = |words| match &predecessor {
-            Some(other) if other.sequel.is_some() => {
+            Some(other) if other.place == TaskState::Assigned => {
                 Some(WaitReason::follows_in(words, &other.id, &other.worker))
             }
             _ => explain_in(words, task, standing, &context.workforce, &restrictions),

@@ -11,6 +11,7 @@ use crate::internal::HandlerOutcome;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::Location;
 use crate::tasks::operations::settlement::{AttemptFailure, HeldTask, Misfit, Settlement};
+use crate::tasks::operations::succession::end_of_replaced;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{TaskHead, TaskId, assigned_head};
 use crate::{AttemptDetails, Failure, TaskProgress};
@@ -39,8 +40,8 @@ pub struct Attempt {
 impl MemoryQueue {
     /// Starts an attempt of a task that was reported as ready.
     ///
-    /// Returns `None` if another caller has since changed the task, or if the task has failed
-    /// because it cannot receive the results of its inputs.
+    /// Returns `None` if another caller has since changed the task, if a later task has replaced
+    /// it, or if it has failed because it cannot receive the results of its inputs.
     pub fn start(&mut self, agenda: &mut Agenda, task: &TaskId) -> Option<Attempt> {
         if !self.can_start(task) {
             return None;
@@ -51,6 +52,12 @@ impl MemoryQueue {
         self.write(agenda, task, self.creator.assignment_ops(path, &head, &payload));
         let token = self.tasks.get(task)?.token;
         let details = AttemptDetails::of(&head);
+        let holder = self.holder(&head.options.key);
+        if head.may_be_replaced() && holder != Some(task) {
+            let settlement = end_of_replaced(holder);
+            self.settle(agenda, task, token, &settlement);
+            return None;
+        }
         match self.with_results(&head, &payload) {
             Ok(payload) => Some(Attempt { attempt: head.attempt, token, payload, details }),
             Err(Unresolved::Ended(settlement)) => {

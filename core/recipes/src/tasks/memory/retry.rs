@@ -32,7 +32,8 @@ impl MemoryQueue {
         while let Some((next, drops_output)) = todo.pop_front() {
             let Some(letter) = self.dead_task(&next) else { continue };
             let head = letter.retry_head(drops_output, self.now_ms);
-            if !self.take_key(&head.options.key, &next) {
+            // A replaced task returns without its key.
+            if !head.options.replaces && !self.take_key(&head.options.key, &next) {
                 continue;
             }
             self.write(agenda, &next, letter.retry_ops(&self.creator, &self.layout, &head));

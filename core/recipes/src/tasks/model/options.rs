@@ -506,6 +506,7 @@ impl TaskOptions {
             failure_type: None,
             exclusive: self.key_lifetime()? == KeyUntil::Finished,
             debounced: (is_debounced || self.key.is_some()).then_some(is_debounced),
+            replaces: self.replace && self.key.is_some(),
             fairness_key: self.fairness_key.clone(),
         };
 

@@ -42,16 +42,16 @@ impl WaitReason {
         WaitReason { reason: reason.into(), is_unserved: false, is_queued: false }
     }
 
-    /// Returns the reason of a task that has taken its key from a cancelled one on `worker`.
-    pub(crate) fn follows(cancelled: &TaskId, worker: &str) -> WaitReason {
-        WaitReason::follows_in(Vocabulary::QUEUE, cancelled, worker)
+    /// Returns the reason of a task that has taken its key from one that runs on `worker`.
+    pub(crate) fn follows(earlier: &TaskId, worker: &str) -> WaitReason {
+        WaitReason::follows_in(Vocabulary::QUEUE, earlier, worker)
     }
 
     /// Like [`WaitReason::follows`], in the given words.
-    pub(crate) fn follows_in(words: Vocabulary, cancelled: &TaskId, worker: &str) -> WaitReason {
+    pub(crate) fn follows_in(words: Vocabulary, earlier: &TaskId, worker: &str) -> WaitReason {
         let Vocabulary { task, .. } = words;
         WaitReason::expected(format!(
-            "the {task} waits for the handler of {cancelled}, which had its key, to return on \
+            "the {task} waits for the handler of {earlier}, which had its key, to return on \
              worker {worker}"
         ))
     }

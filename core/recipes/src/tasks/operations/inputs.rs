@@ -213,7 +213,7 @@ async fn is_only_needed_by_duplicates(
     Ok(true)
 }
 
-/// The reason why a task cannot receive the results of its inputs.
+/// The reason why a task gets no payload for its handler.
 pub(crate) enum Unresolved {
     /// The attempt must end in this way, without calling the handler.
     Ended(Box<Settlement>),
@@ -264,13 +264,20 @@ impl HeldTask {
         !self.head.options.links.placeholders().is_empty()
     }
 
-    /// Returns the payload with each placeholder replaced by the result of its input. The call
-    /// reads the results that are not `known`, and retries after a disconnect.
+    /// Returns `true` if [`HeldTask::resolve_payload`] must precede the handler.
+    pub(crate) fn needs_resolution(&self) -> bool {
+        self.has_placeholders() || self.head.may_be_replaced()
+    }
+
+    /// Returns the payload with each placeholder replaced by the result of its input, unless a later
+    /// task has replaced this one. The call reads the results that are not `known`, and retries
+    /// after a disconnect.
     pub(crate) async fn resolve_payload(
         &self,
         client: &Client,
         known: FxHashMap<CompactId, Bytes>,
     ) -> Result<Bytes, Unresolved> {
+        Box::pin(self.check_not_replaced(client)).await?;
         let results = self.read_results(client, known).await?;
         let mut placeholders = self.head.options.links.placeholders().to_vec();
         if is_planted(client, Failpoint::SortInputs) {

@@ -73,7 +73,8 @@ pub(crate) fn settled(held_task: &HeldTask, settlement: &Settlement, error: Opti
     let (message, reason) = match (settlement, *return_reason) {
         (_, Some(reason @ ReturnReason::Cancelled)) => ("ended a job", reason.as_str()),
         (Settlement::Done(_), _) => ("completed a job", "its handler returned a result"),
-        (Settlement::Forwarded(_), _) => {
+        (Settlement::Forwarded(_), Some(_)) => ("forwarded a job", "a later job has replaced it"),
+        (Settlement::Forwarded(_), None) => {
             ("forwarded a job", "its handler returned the output of another job")
         }
         (Settlement::Failed(failure), _) => {

@@ -18,9 +18,8 @@ use crate::tasks::layout::Layout;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
 use crate::tasks::operations::failure_task::commit_with_failure_task;
-use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::locate::Location;
 use crate::tasks::operations::submission::{GuardedKey, Key};
-use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::{Mark, Sequel};
 use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
 
@@ -54,32 +53,6 @@ pub(crate) struct MarkedTask {
     pub(crate) head: TaskHead,
     pub(crate) payload: Bytes,
     pub(crate) stat: Stat,
-}
-
-/// Returns the task that another one `follows`, unless its handler has ended.
-pub(crate) async fn followed(
-    client: &Client,
-    layout: &Layout,
-    follows: Option<CompactId>,
-) -> Result<Option<MarkedTask>, Error> {
-    let Some(task) = follows.map(CompactId::expand) else { return Ok(None) };
-    let found = none_if_unreadable(locate(client, layout, &task).await)?.flatten();
-    Ok(found.and_then(|found| found.marked(&task)))
-}
-
-/// Returns the operations that free the `key` of a task that is being deleted. If that task
-/// `follows` one whose handler is still running, the key returns to that one.
-pub(crate) async fn release_key_ops(
-    client: &Client,
-    layout: &Layout,
-    key: &Option<GuardedKey>,
-    follows: Option<CompactId>,
-) -> Result<Vec<MultiOp>, Error> {
-    let Some(key) = key else { return Ok(Vec::new()) };
-    Ok(match Box::pin(followed(client, layout, follows)).await? {
-        Some(marked) => key.transfer_ops(&marked.head.id, &marked.task),
-        None => key.deletion_ops(),
-    })
 }
 
 impl Location {

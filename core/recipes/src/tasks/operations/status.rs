@@ -33,7 +33,7 @@ use crate::tasks::model::waiting::{
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::controls::read_control;
 use crate::tasks::operations::locate::locate;
-use crate::tasks::operations::marked::followed;
+use crate::tasks::operations::succession::followed;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::function_control::FunctionControl;
 use crate::tasks::record::starts::StartRecord;

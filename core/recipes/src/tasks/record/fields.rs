@@ -56,6 +56,7 @@ stored_keys!(StoredOptions {
     "failure_type" => failure_type,
     "exclusive" => exclusive,
     "debounced" => debounced,
+    "replace" => replaces,
     "fair" => fairness_key,
 } except key_limit, links);
 

@@ -19,7 +19,7 @@ const TASK: &str = r#"{
     ],
     "key":"order-17","keep":5,"backoff":{"initial":6,"factor":1.5,"cap":7},"jitter":0.25,
     "limits":{"start":8,"close":9,"beat":10},"metadata":{"tenant":"north"},"share_last":true,
-    "failure_type":"KeyError","exclusive":true,"debounced":false,"fair":"customer",
+    "failure_type":"KeyError","exclusive":true,"debounced":false,"replace":true,"fair":"customer",
 
     "turn":11,"not_before":12,"delay":13,"waited":14,"progress":true,"from":"w1",
     "assigned_attempt":15,"unstarted":true,"apart":16,"offer":true,"ordinary":true,"ended":true,
@@ -59,6 +59,7 @@ fn options() -> StoredOptions {
         failure_type: Some("KeyError".into()),
         exclusive: true,
         debounced: Some(false),
+        replaces: true,
         fairness_key: "customer".into(),
     }
 }
@@ -130,6 +131,7 @@ fn each_flag_of_a_task_keeps_its_key() {
         ("share_last", |head| head.options.share_last_attempt = true),
         ("exclusive", |head| head.options.exclusive = true),
         ("debounced", |head| head.options.debounced = Some(true)),
+        ("replace", |head| head.options.replaces = true),
         ("progress", |head| head.scheduling.has_progress = true),
         ("unstarted", |head| head.scheduling.unstarted = true),
         ("offer", |head| head.scheduling.offer = true),

@@ -15,9 +15,9 @@ use crate::tasks::model::schedule::definition::Overlap;
 use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::dead_letter::DeadTask;
 use crate::tasks::operations::locate::{Location, locate};
-use crate::tasks::operations::marked::followed;
 use crate::tasks::operations::overlap::{LatestTasks, schedule_of};
 use crate::tasks::operations::submission::{GuardedKey, Key};
+use crate::tasks::operations::succession::followed;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
 
@@ -130,7 +130,12 @@ impl<'a> Exclusion<'a> {
             let found = Key::read_with_task(client, layout, name).await?;
             let has_key = matches!(&found, Some((_, Some(holder))) if *holder == letter.task);
             if needs_own_key(letter) && !has_key {
-                return Ok(Err(Obstacle::Superseded));
+                // A replaced task returns without its key, and takes the outcome of its successor.
+                return Ok(if letter.head.superseded {
+                    Err(Obstacle::Superseded)
+                } else {
+                    Ok(Reservation::default())
+                });
             }
             let Some((key, holder)) = found else {
                 let creator = layout.creator(client).await?;
@@ -146,10 +151,10 @@ impl<'a> Exclusion<'a> {
                 }
                 // The holder may have been cancelled while it still followed another task.
                 let follows = found.decode(holder).head.scheduling.follows;
-                if let Some(marked) = followed(client, layout, follows).await?
-                    && marked.task != letter.task
+                if let Some(running) = followed(client, layout, follows).await?
+                    && running.task != letter.task
                 {
-                    return Ok(Err(Obstacle::Holder(marked.task)));
+                    return Ok(Err(Obstacle::Holder(running.task)));
                 }
             }
 
@@ -185,7 +190,7 @@ impl<'a> Exclusion<'a> {
 
 /// Returns `true` if the task may only run again while its key still names it.
 fn needs_own_key(letter: &DeadTask) -> bool {
-    letter.head.superseded
+    letter.head.superseded || letter.head.task.as_ref().is_some_and(|task| task.options.replaces)
 }
 
 fn key_of(letter: &DeadTask) -> &str {

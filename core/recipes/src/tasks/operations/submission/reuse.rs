@@ -9,7 +9,8 @@
 //! taken over.
 //!
 //! A cancelled task has finished in the eyes of a submitter, even while its handler is running. The
-//! task that takes its key then *follows* it, and waits until that assignment has ended.
+//! task that takes its key then *follows* it, and waits until that assignment has ended. A task
+//! with `replace` follows any unfinished task whose key it takes.
 
 use std::sync::OnceLock;
 
@@ -155,10 +156,12 @@ impl Duplicate<'_> {
             }
             KeyDecision::Keep => ReusePlan::Keep,
             KeyDecision::Replace => ReusePlan::Replace(replacement.unwrap_or_default()),
-            KeyDecision::TakeOver if policy.until == KeyUntil::Started => {
+            KeyDecision::TakeOver if policy.until == KeyUntil::Started && !policy.replaces => {
                 ReusePlan::TakeOver { follows: None }
             }
-            KeyDecision::TakeOver if sequel.is_some() => {
+            KeyDecision::TakeOver
+                if matches!(found, Location::Waiting(..) | Location::Assigned { .. }) =>
+            {
                 ReusePlan::TakeOver { follows: CompactId::of(task) }
             }
             // The holder may have been cancelled while it still followed another task.
