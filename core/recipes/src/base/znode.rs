@@ -131,8 +131,12 @@ pub(crate) async fn create_missing_path(client: &Client, path: &str) -> Result<(
 /// password hashes. The server does so for clients without the admin permission.
 pub(crate) async fn copyable_acl(client: &Client, path: &str) -> Result<Option<Vec<Acl>>, Error> {
     let (acl, _) = client.get_acl(path).await?;
-    let is_masked = |entry: &Acl| entry.id.scheme == "digest" && entry.id.id.ends_with(":x");
-    Ok((!acl.iter().any(is_masked)).then_some(acl))
+    Ok(is_copyable(&acl).then_some(acl))
+}
+
+/// Returns `false` if the server has masked a password hash in `acl`.
+pub(crate) fn is_copyable(acl: &[Acl]) -> bool {
+    !acl.iter().any(|entry| entry.id.scheme == "digest" && entry.id.id.ends_with(":x"))
 }
 
 /// Deletes the znode at `path`, but only if its czxid equals `czxid`. We compare the czxid because

@@ -220,9 +220,8 @@ async fn first_worker_with_an_alias_keeps_the_queue_protected() {
 }
 
 #[tokio::test]
-async fn client_that_cannot_inherit_the_acl_keeps_working_and_warns() {
+async fn client_that_cannot_inherit_a_private_acl_is_refused() {
     let server = Server::start().unwrap();
-    let mut warnings = Warnings::collect();
     let owner = entry_for(&server, "owner").await;
     let web = entry_for(&server, "web").await;
     let operator = connect(&server, "owner", Acl::creator_all()).await;
@@ -236,12 +235,50 @@ async fn client_that_cannot_inherit_the_acl_keeps_working_and_warns() {
         let acl = [owner.clone(), Acl { perms, ..web.clone() }];
         operator.create(&path, "", CreateMode::Persistent, &acl).await.unwrap();
         let queue = TaskQueue::new(client.clone(), &format!("{path}{below}"));
-        let keyed = TaskOptions::new().key("key");
-        let task = queue.submit_with(Bytes::new(), keyed).await.unwrap();
-        queue.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
-        assert!(queue.result(&task).await.unwrap().result.is_ok());
-        warnings.wait_for(reason).await;
+        let error = queue.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap_err();
+        assert!(error.is(NoAuth) && error.message().contains(reason), "{error}");
+        let app = AppHost::new(format!("{path}{below}")).tasks(["job"]);
+        assert!(app.worker().start(&client).await.unwrap_err().is(NoAuth));
+        for child in children(&operator, &path).await {
+            assert_eq!(operator.get_acl(&format!("{path}/{child}")).await.unwrap().0, acl);
+        }
     }
+}
+
+#[tokio::test]
+async fn public_queue_with_an_administrator_takes_jobs() {
+    let server = Server::start().unwrap();
+    let public = Acl::new(Perms::ALL & !Perms::ADMIN, "world", "anyone");
+    let acl = [public, entry_for(&server, "owner").await];
+    let client = connect(&server, "web", Acl::open_unsafe()).await;
+    client.create("/jobs", "", CreateMode::Persistent, &acl).await.unwrap();
+    let queue = TaskQueue::new(client, "/jobs");
+    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap();
+    queue.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
+    assert!(queue.result(&task).await.unwrap().result.is_ok());
+}
+
+#[tokio::test]
+async fn worker_that_loses_the_acl_stores_its_outcome_privately_and_fails() {
+    let server = Server::start().unwrap();
+    let mut warnings = Warnings::collect();
+    let team = [entry_for(&server, "owner").await, entry_for(&server, "web").await];
+    let owner = connect(&server, "owner", Acl::open_unsafe()).await;
+    owner.create("/jobs", "", CreateMode::Persistent, &team).await.unwrap();
+    let _master = start_master(&owner, "/jobs", "m").await;
+    let web = connect(&server, "web", Acl::open_unsafe()).await;
+    let worker = start_worker(&web, "/jobs", "w", 1).await;
+    let task = pinfold_recipes::submit(&owner, "/jobs", "").await.unwrap();
+    let assignment = next_assignment(&worker).await;
+
+    let reduced = [team[0].clone(), Acl { perms: Perms::ALL & !Perms::ADMIN, ..team[1].clone() }];
+    owner.set_acl("/jobs/tasks", &reduced, -1).await.unwrap();
+    warnings.wait_for("stopping the worker").await;
+    worker.complete(&assignment, Bytes::new()).await.unwrap();
+
+    assert!(worker.next().await.is_none());
+    assert!(worker.stop().await.unwrap_err().is(NoAuth));
+    assert_eq!(owner.get_acl(&format!("/jobs/results/{task}")).await.unwrap().0, team);
 }
 
 #[tokio::test]

@@ -4,8 +4,10 @@
 //! sends no event when an ACL changes, so a client that creates znodes reads the ACL again once its
 //! copy is older than [`QUEUE_ACL_LIFETIME`]. To keep that read off a job's path, workers,
 //! leading masters and recent submitters renew their copy before it expires.
+//!
+//! A client that cannot copy the ACL of a private queue gets no [`Creator`], because its znodes
+//! would be open to everyone. Only the outcomes that a worker already owes are still stored.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -17,11 +19,12 @@ use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth, 
 use pinfold_client::internal::{InheritedAcl, has_default_acl};
 use pinfold_client::{Acl, Client, Error, MultiOp, Outcome, Perms};
 use pinfold_system::internal::lock;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Creator, Layout};
 use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::{copyable_acl, parent};
+use crate::base::znode::{is_copyable, parent};
 
 /// How long a client creates znodes with its copy of a queue's ACL before it reads the ACL again.
 pub const QUEUE_ACL_LIFETIME: Duration = Duration::from_secs(3);
@@ -35,6 +38,8 @@ const RENEWAL_AGE: Duration = Duration::from_secs(2);
 pub(super) struct QueueAcl {
     inherited: Arc<InheritedAcl>,
     state: Mutex<AclState>,
+    /// The reason why new znodes would be more open than the queue, if they would.
+    exposure: watch::Sender<Option<&'static str>>,
 }
 
 /// A read of the ACL. Its error comes with the session in which it occurred.
@@ -48,8 +53,6 @@ struct AclState {
     read: Option<WeakShared<Read>>,
     /// The last ACL that has been checked with the server, and the verdict.
     checked: Option<(Found, AclVerdict)>,
-    /// The reason for a warning that has not been logged yet.
-    exposure: Option<&'static str>,
 }
 
 /// The result of reading an ACL.
@@ -58,6 +61,8 @@ enum Found {
     Acl(Vec<Acl>),
     /// The client may not read the ACL, or may not see its password hashes.
     Hidden,
+    /// The client may not see the ACL's password hashes, but everyone may use the znode.
+    Public,
     Missing,
 }
 
@@ -70,31 +75,54 @@ enum AclVerdict {
     Exposed(&'static str),
 }
 
-/// The roots for which a session has warned that its znodes are open.
-#[derive(Default)]
-struct Warned(Mutex<BTreeSet<String>>);
-
 impl Layout {
     /// Returns the creator of the queue's znodes. Reads the ACL first if the copy has expired.
     ///
     /// # Errors
-    /// Returns an error if the connection is lost or the session ends.
+    /// Returns `NO_AUTH` if the znodes would be more open than the queue. Also fails if the
+    /// connection is lost or the session ends.
     pub(crate) async fn creator(&self, client: &Client) -> Result<Creator, Error> {
         let creator = self.probe_creator(client).await?;
-        self.warn_if_exposed(client);
-        Ok(creator)
+        self.refusal().map_or(Ok(creator), Err)
     }
 
-    /// Returns the result of [`Layout::creator`], or `None` if that would send a request.
+    /// Returns the creator of [`Layout::creator`], or `None` if that would send a request or fail.
     pub(crate) fn try_creator(&self, client: &Client) -> Option<Creator> {
-        if self.is_acl_stale(client) {
+        let is_ready = !self.is_acl_stale(client) && self.refusal().is_none();
+        is_ready.then(|| Creator::new(self.acl.inherited.clone()))
+    }
+
+    /// Returns the layout for the outcome of a task that a worker already holds. If the client can
+    /// no longer copy the queue's ACL, that outcome gets the last one that it could.
+    pub(crate) fn for_outcome(&self) -> Layout {
+        Layout { is_for_outcome: true, ..self.clone() }
+    }
+
+    /// Waits until a renewal shows that the client can no longer copy the queue's ACL.
+    pub(crate) async fn wait_for_refusal(&self) -> Error {
+        let mut exposure = self.acl.exposure.subscribe();
+        loop {
+            if let Some(error) = self.refusal() {
+                return error;
+            }
+            // The sender lives as long as `self`.
+            drop(exposure.changed().await);
+        }
+    }
+
+    fn refusal(&self) -> Option<Error> {
+        if self.is_for_outcome {
             return None;
         }
-        self.warn_if_exposed(client);
-        Some(Creator::new(self.acl.inherited.clone()))
+        let reason = (*self.acl.exposure.borrow())?;
+        let message = format!(
+            "the znodes that this client creates in the queue would be open to everyone, because \
+             {reason}, or set default_acl (PINFOLD_DEFAULT_ACL)"
+        );
+        Some(Error::new(NoAuth, message).with_path(self.root()))
     }
 
-    /// Returns a creator for a znode that the same multi deletes, and that needs no warning.
+    /// Returns a creator for a znode that the same multi deletes, and that can expose nothing.
     pub(crate) async fn probe_creator(&self, client: &Client) -> Result<Creator, Error> {
         self.refresh_acl(client).await?;
         Ok(Creator::new(self.acl.inherited.clone()))
@@ -152,21 +180,6 @@ impl Layout {
             && self.state().read_at.is_none_or(|at| at.elapsed() >= QUEUE_ACL_LIFETIME)
     }
 
-    /// Warns once for each session if new znodes are more open than the queue.
-    fn warn_if_exposed(&self, client: &Client) {
-        let Some(reason) = self.state().exposure.take() else { return };
-        let warned = client.session_local::<Warned>();
-        let root = self.root();
-        if lock(&warned.0).insert(root.to_owned()) {
-            tracing::warn!(
-                root,
-                "the znodes that this client creates in the queue are open to everyone, because \
-                 {reason}, or set default_acl (PINFOLD_DEFAULT_ACL); `pinfold acl -R` closes the \
-                 existing znodes"
-            );
-        }
-    }
-
     /// Reads the ACL if the copy has expired.
     pub(crate) async fn refresh_acl(&self, client: &Client) -> Result<(), Error> {
         while self.is_acl_stale(client) {
@@ -215,17 +228,19 @@ impl Layout {
             Some((_, verdict)) => Some(*verdict),
             None => self.check(client, &model, &found).await?,
         };
-        self.acl.inherited.set(match (&found, verdict) {
-            (Found::Acl(acl), Some(AclVerdict::Inherit) | None) => Some(acl),
+        let exposure = match verdict {
+            Some(AclVerdict::Exposed(reason)) => Some(reason),
             _ => None,
-        });
-        let mut state = self.state();
-        if known.is_none() {
-            state.exposure = match verdict {
-                Some(AclVerdict::Exposed(reason)) => Some(reason),
+        };
+        if exposure.is_none() {
+            self.acl.inherited.set(match (&found, verdict) {
+                (Found::Acl(acl), Some(AclVerdict::Inherit) | None) => Some(acl),
                 _ => None,
-            };
+            });
         }
+        self.acl.exposure.send_if_modified(|known| std::mem::replace(known, exposure) != exposure);
+
+        let mut state = self.state();
         // Another client can create the queue at any moment.
         state.read_at = (found != Found::Missing).then(Instant::now);
         state.checked = verdict.map(|verdict| (found, verdict));
@@ -258,11 +273,15 @@ impl Layout {
         let default = &client.options().default_acl;
         let reason = match found {
             Found::Missing => return check_ancestors(client, self.root()).await.map(Some),
+            Found::Public => return Ok(Some(AclVerdict::Default)),
             Found::Acl(acl) if acl == default || acl.is_empty() => {
                 return Ok(Some(AclVerdict::Default));
             }
             Found::Acl(acl) => match try_acl(client, model, acl).await? {
                 Some(error) if error.is(BadVersion) => return Ok(Some(AclVerdict::Inherit)),
+                Some(error) if error.is(InvalidAcl) && is_public(acl) => {
+                    return Ok(Some(AclVerdict::Default));
+                }
                 Some(error) if error.is(NoAuth) => {
                     "the queue's ACL would not let the client use them; grant it cdrwa there"
                 }
@@ -284,9 +303,17 @@ impl Layout {
     }
 }
 
+/// Returns `true` if `acl` lets everyone use a znode, so that an open one exposes nothing more.
+fn is_public(acl: &[Acl]) -> bool {
+    let public = acl.iter().filter(|entry| entry.id.scheme == "world");
+    public.fold(Perms::ADMIN, |perms, entry| perms | entry.perms) & Perms::ALL == Perms::ALL
+}
+
 async fn read(client: &Client, path: &str) -> Result<Found, Error> {
-    match copyable_acl(client, path).await {
-        Ok(acl) => Ok(acl.map_or(Found::Hidden, Found::Acl)),
+    match client.get_acl(path).await {
+        Ok((acl, _)) if is_copyable(&acl) => Ok(Found::Acl(acl)),
+        Ok((acl, _)) if is_public(&acl) => Ok(Found::Public),
+        Ok(_) => Ok(Found::Hidden),
         Err(error) if error.is(NoAuth) => Ok(Found::Hidden),
         Err(error) if error.is(ThrottledOp) => Err(error),
         // The caller's own request reports an invalid path.
@@ -297,13 +324,14 @@ async fn read(client: &Client, path: &str) -> Result<Found, Error> {
 
 /// Checks whether a new `root` would be open although its nearest ancestor is private.
 async fn check_ancestors(client: &Client, root: &str) -> Result<AclVerdict, Error> {
-    let is_public = |entry: &Acl| entry.id.scheme == "world" && entry.perms & Perms::READ != 0;
+    let is_readable = |entry: &Acl| entry.id.scheme == "world" && entry.perms & Perms::READ != 0;
     let mut path = root;
     while path != "/" {
         path = parent(path);
         match read(client, path).await? {
             Found::Missing => continue,
-            Found::Acl(acl) if acl.is_empty() || acl.iter().any(is_public) => break,
+            Found::Acl(acl) if acl.is_empty() || acl.iter().any(is_readable) => break,
+            Found::Public => break,
             _ => {}
         }
         let denial = try_acl(client, path, &client.options().default_acl).await?;

@@ -106,6 +106,7 @@ impl LeaderLoop<'_> {
         tokio::select! {
             biased;
             reason = self.leadership.lost() => TermEnd::Deposed(reason),
+            error = self.layout.wait_for_refusal() => TermEnd::Failed(error),
             end = self.layout.keep_acl_fresh(self.client, self.lead()) => end,
             never = submitter.run() => match never {},
         }

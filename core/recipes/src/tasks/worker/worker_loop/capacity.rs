@@ -20,7 +20,7 @@ impl WorkerLoop {
     /// This method returns once the worker is draining and holds no tasks. If the master assigns
     /// another task at that moment, `shut_down` puts the task back in the queue.
     pub(super) async fn publish_demand(&self, registration: &Registration) {
-        let mut demand = self.demand.clone();
+        let mut demand = self.demand.subscribe();
         let mut usable = self.held_tasks.usable.subscribe();
         loop {
             let current = *demand.borrow_and_update();
@@ -43,7 +43,6 @@ impl WorkerLoop {
             tokio::select! {
                 biased;
                 () = self.held_tasks.wait_until(TaskTable::is_empty), if is_leaving => return,
-                // This fails if the handle has been dropped, which also stops the worker.
                 Ok(()) = demand.changed() => {}
                 Ok(()) = usable.changed() => {}
                 _ = marker.next() => {}
