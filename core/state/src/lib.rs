@@ -32,6 +32,7 @@ pub use codec::CodecError;
 pub use entry::{Body, CreateKind, Draft, Entry, Op, Origin};
 pub use machine::{Applied, OpOutcome, Outcome, StateMachine, TreeEvent, TreeEventKind};
 pub use node::{CONTAINER_OWNER, Node, Owner, TTL_MAX_MS};
+pub use queues::DiscardSkipped;
 pub use quota::{Exceeded, OversizedGrowth, Quota};
 pub use read::DataAndStat;
 pub use reconfiguration::Reconfiguration;

@@ -7,13 +7,16 @@
 //! | `ROOT/assign` | `ROOT` is indexed, so that a server finds the queues without a scan. |
 //! | `ROOT/tasks/t-*`, `ROOT/assign/WORKER/t-*` | The footprint includes room for an outcome. |
 //! | `ROOT/tasks`, `ROOT/results`, `ROOT/dead` | The leader widens their sequence counters. |
+//! | `ROOT/dead` | A restore lets the recipe note the task numbers that it skips. |
 //!
 //! Another application's znodes get the same treatment if they have these names.
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 use arcstr::ArcStr;
+use bytes::Bytes;
+use pinfold_proto::stat::Stat;
 
 use crate::initial::ROOT;
 use crate::machine::StateMachine;
@@ -30,6 +33,16 @@ const TASK_PREFIX: &str = "t-";
 /// The bytes that an unfinished task counts in advance for its result or dead letter. Without them,
 /// the outcomes of a backlog of small tasks would outgrow the server's reserve and stop the queue.
 const OUTCOME_BYTES: usize = 512;
+
+/// The recipe's function that notes skipped task numbers in the data of a queue's `dead` znode.
+///
+/// It receives the stats of `tasks`, `assign`, `results` and `dead`, the skipped values of the
+/// counter of `tasks`, and the data. It returns `None` to leave the data as it is.
+pub type DiscardSkipped = fn(&[Stat; 4], Range<u64>, &[u8]) -> Option<Bytes>;
+
+fn child_path(root: &str, name: &str) -> String {
+    format!("{}/{name}", root.trim_end_matches('/'))
+}
 
 /// Returns the bytes that the znode at `path` counts in advance, which is 0 unless it is an
 /// unfinished task. The path may lack its sequence number.
@@ -67,9 +80,38 @@ impl StateMachine {
         self.tree.queue_candidates().0.range::<str, _>((Bound::Excluded(bound), Bound::Unbounded))
     }
 
+    /// Runs `skip`, which advances the sequence counters, and tells each queue which of its task
+    /// numbers that has skipped. The queue would otherwise take a discarded task for one that has
+    /// succeeded and expired.
+    pub fn skip_in_queues<T>(
+        &mut self,
+        discard: DiscardSkipped,
+        skip: impl FnOnce(&mut StateMachine) -> T,
+    ) -> T {
+        let queue = |root: &ArcStr| {
+            let child = |name| self.tree.get(&child_path(root, name));
+            child("master").and(child("workers"))?;
+            let parents = [child(TASKS)?, child(ASSIGN)?, child("results")?, child("dead")?];
+            Some((root.clone(), parents.map(Node::stat), parents[0].counter()))
+        };
+        let queues: Vec<_> = self.tree.queue_candidates().0.iter().filter_map(queue).collect();
+        let output = skip(self);
+
+        for (root, parents, before) in queues {
+            let after = self.tree.get(&child_path(&root, TASKS)).map_or(before, Node::counter);
+            self.tree.update(&child_path(&root, "dead"), |dead| {
+                let stored = dead.data.as_deref().unwrap_or_default();
+                if let Some(data) = discard(&parents, before..after, stored) {
+                    dead.data = Some(data[..].into());
+                }
+            });
+        }
+        output
+    }
+
     /// Returns the parent znodes of the task queue at `root` whose counters are due to be widened.
     pub fn counters_to_widen(&self, root: &str) -> Vec<String> {
-        let paths = COUNTED_PARENTS.map(|name| format!("{}/{name}", root.trim_end_matches('/')));
+        let paths = COUNTED_PARENTS.map(|name| child_path(root, name));
         if paths.iter().any(|path| self.tree.get(path).is_none()) {
             return Vec::new();
         }

@@ -13,6 +13,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::header::{ALLOW, HeaderName, HeaderValue};
 use hyper::{Method, Request, StatusCode};
+use pinfold_recipes::internal::discard_skipped;
 use pinfold_state::prepare_restore;
 use pinfold_state::zookeeper::{snapshot_size, write_snapshot};
 use pinfold_storage::MAX_RECORD_DATA;
@@ -194,7 +195,7 @@ async fn restore(shared: &Shared, request: Request<Incoming>) -> Result<Reply, H
     let live = shared.state().snapshot();
     let wall_ms = shared.environment.wall_ms();
     // This also validates the snapshot before it is replicated to any server's log.
-    let prepare = move || prepare_restore(&received, &live, wall_ms);
+    let prepare = move || prepare_restore(&received, &live, wall_ms, discard_skipped);
     let prepared = shared.environment.offload(prepare).await.map_err(internal_error)?;
     let image = Bytes::from(prepared.map_err(|message| (StatusCode::BAD_REQUEST, message))?);
     if image.len() > MAX_SNAPSHOT_BYTES {

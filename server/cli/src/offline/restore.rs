@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use jiff::Timestamp;
+use pinfold_recipes::internal::discard_skipped;
 use pinfold_state::StateMachine;
 use pinfold_storage::Inspection;
 use serde::Serialize;
@@ -169,7 +170,7 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
         let now_ms = Timestamp::now().as_millisecond();
         state.sequences_to_skip(written.map(Timestamp::as_millisecond), now_ms)
     });
-    state.skip_sequences(skipped_sequences);
+    state.skip_in_queues(discard_skipped, |state| state.skip_sequences(skipped_sequences));
 
     let id = target.fill(source, &state)?;
     tracing::info!(

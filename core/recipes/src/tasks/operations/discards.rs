@@ -5,13 +5,17 @@
 //! that has no result, it adds the task's number to a list of ranges in the `dead` znode. A task
 //! that was issued, is absent and is not in that list has succeeded.
 //!
+//! A restore adds the numbers that it skips, because it may have discarded their tasks.
+//!
 //! The list may include too much, in which case a dependent is refused or fails, but no work is
 //! repeated.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use bytes::Bytes;
 use pinfold_client::ErrorCode::BadVersion;
-use pinfold_client::{Client, Error};
+use pinfold_client::{Client, Error, Stat};
 use pinfold_system::internal::lock;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +26,7 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
-use crate::tasks::operations::submission::is_issued;
+use crate::tasks::operations::submission::{Numbering, is_issued};
 use crate::tasks::record::{TaskId, is_default};
 
 /// The number of ranges beyond which the oldest ones are joined.
@@ -60,8 +64,12 @@ impl Discards {
     }
 
     fn with(&self, numbers: &[u64]) -> Discards {
+        self.with_ranges(numbers.iter().map(|number| [*number; 2]))
+    }
+
+    fn with_ranges(&self, added: impl IntoIterator<Item = [u64; 2]>) -> Discards {
         let mut ranges = self.discarded.clone();
-        ranges.extend(numbers.iter().map(|number| [*number; 2]));
+        ranges.extend(added);
         ranges.sort_unstable();
         ranges.dedup_by(|next, previous| {
             let touches = next[0] <= previous[1].saturating_add(1);
@@ -78,6 +86,21 @@ impl Discards {
         }
         Discards { discarded: ranges, joined_until }
     }
+}
+
+/// Returns the data of a queue's `dead` znode after a restore has skipped the values `skipped` of
+/// the counter of `tasks`. Returns `None` if `data` is not the list of a queue.
+///
+/// `parents` are the stats of `tasks`, `assign`, `results` and `dead`.
+pub fn discard_skipped(parents: &[Stat; 4], skipped: Range<u64>, data: &[u8]) -> Option<Bytes> {
+    let stored = match data {
+        [] => Discards::default(),
+        data => decode(&Bytes::copy_from_slice(data)).ok()?.0,
+    };
+    let [tasks, assign, results, dead] = parents;
+    let numbering = Numbering::of(tasks, [assign, results, dead]);
+    let range = [skipped.clone().next()?, skipped.end - 1].map(|value| numbering.number_at(value));
+    Some(encode(&stored.with_ranges([range]), b""))
 }
 
 /// Returns how `task` has ended, which the caller has found to be absent.

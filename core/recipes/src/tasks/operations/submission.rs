@@ -34,6 +34,7 @@ use futures::future::{BoxFuture, join3};
 use futures::stream::{self, StreamExt};
 pub(crate) use key::{GuardedKey, IncompleteKey, Key, check_distinct_keys, complete_keys};
 use marker::Marker;
+pub(crate) use numbering::Numbering;
 use numbering::{LAST_SEQUENCE, numbers_exhausted};
 use pinfold_client::ErrorCode::ConnectionLoss;
 use pinfold_client::{Client, Error, Outcome};

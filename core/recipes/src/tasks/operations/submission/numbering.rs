@@ -31,7 +31,7 @@ const RESTORED_ZXID: i64 = 1 << 48;
 
 /// The way in which the children of one `tasks` znode are numbered.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Numbering {
+pub(crate) struct Numbering {
     /// The 9 digits in front of the sequence number, or 0 if there are none.
     generation: u64,
     /// The end of the generation's second in Unix milliseconds, if `tasks` was recreated.
@@ -41,7 +41,7 @@ pub(super) struct Numbering {
 impl Numbering {
     /// Derives the numbering from the stats of `tasks`, and of the parents that a new queue creates
     /// after it. The stat of a missing znode is all zeros.
-    pub(super) fn of(tasks: &Stat, later_parents: [&Stat; 3]) -> Numbering {
+    pub(crate) fn of(tasks: &Stat, later_parents: [&Stat; 3]) -> Numbering {
         let is_recreated =
             later_parents.iter().any(|parent| (1..tasks.czxid).contains(&parent.czxid));
         if !is_recreated && tasks.czxid < RESTORED_ZXID {
@@ -71,9 +71,14 @@ impl Numbering {
 
     /// Returns the number of the next task, given the stat of `tasks`.
     pub(super) fn next_number(&self, tasks: &Stat) -> u64 {
-        let prefix =
-            if self.generation == 0 && laps(tasks) > 0 { WIDE_PREFIX } else { self.generation };
-        prefix * PREFIX_FACTOR + children_created(tasks)
+        self.number_at(children_created(tasks))
+    }
+
+    /// Returns the number of the task that is created when the counter of `tasks` has this value.
+    pub(crate) fn number_at(&self, counter: u64) -> u64 {
+        let is_wide = counter > i32::MAX as u64;
+        let prefix = if self.generation == 0 && is_wide { WIDE_PREFIX } else { self.generation };
+        prefix * PREFIX_FACTOR + counter
     }
 
     /// Returns `true` if `task` has the prefix of the next task, and a lower number.
