@@ -25,7 +25,7 @@ import pinfold
 from pinfold.opentelemetry import instrument
 from pinfold.testing import eager, recording
 
-VIEWS = "SELECT name FROM sqlite_master WHERE type = 'view'"
+BINDINGS = "SELECT id FROM pinfold_outbox WHERE queue = ''"
 
 
 class Shop:
@@ -96,7 +96,7 @@ def test_temporary_server_leaves_the_rows_of_permanent_ones(
         closing(Shop(tmp_path / "shop.db", server.address)) as real,
     ):
         with real.app.worker():
-            until(lambda: shop.database.execute(VIEWS).fetchall())
+            until(lambda: shop.database.execute(BINDINGS).fetchall())
         with cut_off.database:
             cut_off.note.submit_in(cut_off.database, 1)
         with shop.app.worker():

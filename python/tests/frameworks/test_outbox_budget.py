@@ -64,7 +64,7 @@ def test_receipts_level_off_while_relays_are_killed_and_frozen(tmp_path: Path) -
             return subprocess.Popen([*command, *options], cwd=tmp_path, stderr=subprocess.DEVNULL)
 
         def is_busy(backlog: int) -> bool:
-            [(rows,)] = database.execute("SELECT count(*) FROM budget")
+            [(rows,)] = database.execute("SELECT count(*) FROM budget WHERE queue = '/budget'")
             return rows + client.exists("/budget/tasks").num_children > backlog
 
         client, relays = pinfold.Client(server.address), [start(), start()]

@@ -142,7 +142,7 @@ def shop(tmp_path: Path) -> Iterator[Shop]:
         yield Shop(tmp_path, stack)
     # The other tests relay this table to temporary servers.
     with psycopg.connect() as connection:
-        connection.execute("DROP VIEW IF EXISTS pinfold_outbox_in_use")
+        connection.execute("DELETE FROM pinfold_outbox WHERE queue = ''")
 
 
 @pytest.mark.parametrize(("writer", "reader"), list(itertools.permutations(PROGRAMS)))

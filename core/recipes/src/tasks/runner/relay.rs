@@ -4,13 +4,12 @@
 //! position in the table, because rows commit out of order. Any number of relays can work on one
 //! table, and each can be killed at any point. An election only saves polling.
 
+mod binding;
 mod budget;
 pub(crate) mod database;
-mod label;
 mod role;
 
 use std::convert::Infallible;
-use std::mem::take;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
@@ -19,10 +18,10 @@ use pinfold_client::ErrorCode::QuotaExceeded;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use self::binding::Binding;
 use self::budget::{Budget, DEFAULT_MAX_RECEIPTS, EXPIRY_INTERVAL};
 pub use self::database::Database;
 use self::database::ListedRow;
-use self::label::Label;
 use self::role::{Role, campaign};
 use crate::base::retry::Backoff;
 use crate::tasks::handles::queue::TaskQueue;
@@ -204,7 +203,7 @@ impl Relay {
     pub fn run_once(self, ids: Vec<String>) -> BoxFuture<'static, ()> {
         let relayed = async move {
             let rows = self.database.list(Query::ListFirst(ids)).await?;
-            self.relay(&rows, &mut Label::default()).await?.obstacle.map_or(Ok(()), Err)
+            self.relay(&rows, &mut Binding::default()).await?.obstacle.map_or(Ok(()), Err)
         };
         let log = |error| tracing::debug!(error, "leaving committed outbox rows to the workers");
         relayed.map(move |relayed| relayed.unwrap_or_else(log)).boxed()
@@ -212,7 +211,7 @@ impl Relay {
 
     async fn poll(&self, mut is_leader: watch::Receiver<bool>) -> Infallible {
         let mut role = Role::default();
-        let mut label = Label::default();
+        let mut binding = Binding::default();
         let mut warned_at = None::<Instant>;
         let mut caught_up_at = Instant::now();
         let mut pacing = PollPacing::new(caught_up_at);
@@ -230,9 +229,11 @@ impl Relay {
                     continue;
                 }
                 Ok(rows) => {
-                    self.renew_label(&mut label).await;
                     let has_more = rows.len() == PAGE as usize;
-                    let relayed = self.relay(&rows, &mut label).await;
+                    let relayed = match self.bind(&mut binding).await {
+                        Ok(()) => self.relay(&rows, &mut binding).await,
+                        Err(error) => Err(error),
+                    };
                     relayed.map(|progress| RelayProgress { has_more, ..progress })
                 }
                 Err(error) => Err(error),
@@ -287,7 +288,7 @@ impl Relay {
     async fn relay(
         &self,
         mut listed: &[ListedRow],
-        label: &mut Label,
+        binding: &mut Binding,
     ) -> Result<RelayProgress, String> {
         let queue = RelayedQueue(&self.queue);
         let mut progress = RelayProgress::default();
@@ -320,7 +321,7 @@ impl Relay {
                 }
             }
             let count = stored.len();
-            self.delete(stored, label).await?;
+            self.delete(stored, binding).await?;
             self.budget.on_batch(count);
 
             if let Some(row) = first_waiting {
@@ -342,12 +343,9 @@ impl Relay {
     }
 
     /// Deletes rows that have receipts, and releases those.
-    async fn delete(&self, ids: Vec<String>, label: &mut Label) -> Result<(), String> {
+    async fn delete(&self, ids: Vec<String>, binding: &mut Binding) -> Result<(), String> {
         let Some(first) = ids.first() else { return Ok(()) };
-        if take(&mut label.needs_row) {
-            // This fails if another relay has labelled the table.
-            drop(self.database.run(Query::MarkWithRow(first.clone())).await);
-        }
+        self.bind_with_row(binding, first).await;
 
         // A released receipt may be removed early, so its row must be gone first. Otherwise the
         // row could be submitted again.

@@ -39,15 +39,19 @@ pub enum Query {
     },
     /// Selects the [`OutboxStats`].
     Count,
-    /// Selects the number of labels that say that permanent servers use the table, and the other
-    /// schemas in which a table of the same name has no label.
+    /// Selects the number of marks that say that permanent servers use the table, the other schemas
+    /// with a table of the same name, and the ID of the queue that the App's rows are bound to.
     CountMarks,
-    /// Labels the table with a view. It has no effect, or fails, without the privilege for that.
-    MarkWithView,
-    /// Labels the table by turning this row, which has been submitted, into one that no App owns.
-    MarkWithRow(String),
-    /// Labels the table like [`Query::MarkWithView`], but on MySQL with an empty table.
-    Mark,
+    /// Inserts the row that binds the App's rows to the queue with this ID. It has no effect, or
+    /// fails, if that row exists or without the privilege.
+    Bind(String),
+    /// Turns a row that has been submitted into that of [`Query::Bind`].
+    BindWithRow {
+        /// The ID of the row.
+        id: String,
+        /// The ID of the queue.
+        queue: String,
+    },
 }
 
 /// The reply of a binding to a [`Query`].
