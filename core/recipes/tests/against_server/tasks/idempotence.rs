@@ -66,7 +66,7 @@ async fn lost_reply_does_not_duplicate_a_keyed_task() {
     let proxy = fixture.proxy();
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     proxy.cut_after(MULTI);
-    let call = (Bytes::new(), keyed("k").into());
+    let call = (Bytes::new(), keyed("k"));
     let submitted = queue.find_or_submit(vec![call]).await.expect("submit").remove(0);
     assert!(proxy.was_cut());
     assert!(!submitted.existed, "the call has found its own task");

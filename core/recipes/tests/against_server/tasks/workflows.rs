@@ -206,7 +206,7 @@ async fn retention_keeps_a_result_until_its_dependent_has_finished() {
             if is_by_count {
                 MasterOptions { max_results: 1, ..MasterOptions::new("m") }
             } else {
-                by_age.clone().into()
+                by_age.clone()
             }
         };
         let mut flow = Flow::start(2).await;

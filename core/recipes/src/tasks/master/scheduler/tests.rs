@@ -127,6 +127,26 @@ impl Scheduler {
             .collect()
     }
 
+    /// Plans for workers that download every large offer at once.
+    fn plan_with_fast_downloads(&mut self) -> Vec<Action> {
+        let mut out = Vec::new();
+        loop {
+            let earlier = out.len();
+            self.plan(Some(&LeastLoaded), &mut out);
+            let mut has_assigned = false;
+            for action in &out[earlier..] {
+                if let Action::Assign { worker, ready, .. } = action {
+                    let state = self.workers.states.get_mut(worker).expect("a known worker");
+                    state.downloads.remove(&ready.task);
+                    has_assigned = true;
+                }
+            }
+            if !has_assigned {
+                return out;
+            }
+        }
+    }
+
     fn assigned(&mut self) -> Vec<u64> {
         self.assignments().into_iter().map(|(n, _, _)| n).collect()
     }
@@ -534,6 +554,9 @@ fn missed_heartbeat_reclaims_task_unless_progress_arrives() {
         scheduler.on_event(QueueNode::Task(task(1)), EventKind::Deleted, &mut out);
         scheduler.on_assign_reply(&worker, ready, None, &mut out);
     }
+    scheduler.on_event(QueueNode::Assignments("a".into()), EventKind::DataChanged, &mut out);
+    scheduler.plan(Some(&LeastLoaded), &mut out);
+    scheduler.on_starts_read("a", started_through(1, &[1]), &mut out);
     out.clear();
     scheduler.set_now(start + Duration::from_millis(600));
     scheduler.tick(&mut out);
@@ -600,8 +623,7 @@ fn large_tasks_keep_their_order_after_cache_eviction() {
     scheduler.on_worker_read("a", head(9), &mut Vec::new());
     let mut order = Vec::new();
     while order.len() < 9 {
-        let mut out = Vec::new();
-        scheduler.plan(Some(&LeastLoaded), &mut out);
+        let out = scheduler.plan_with_fast_downloads();
         assert!(!out.is_empty(), "{order:?}");
         for action in out {
             match action {

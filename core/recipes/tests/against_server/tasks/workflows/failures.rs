@@ -222,7 +222,7 @@ async fn every_cause_of_failure_reaches_dependents_and_on_failure() {
         let reason = flow.reason(&input).await;
         let expected = json!({
             "id": input.as_str(), "name": "", "cause": cause, "reason": reason,
-            "attempts": attempts,
+            "attempts": attempts, "error_type": if cause == "failed" { "broken" } else { "" },
         });
         assert_eq!(flow.next_alert().await, expected);
         assert!(flow.reason(&dependent).await.ends_with(&reason));

@@ -76,18 +76,18 @@ impl Scheduler {
     }
 }
 
-/// Returns a scheduler with the worker `a`, which records starts.
+/// Returns a scheduler with the worker `a`.
 pub(super) fn scheduler_with_offers() -> Scheduler {
-    let mut scheduler = scheduler(&[("a", 9)], 0);
-    let head = WorkerHead { capacity: 9, ..WorkerHead::default() };
-    scheduler.on_worker_read("a", Some(head), &mut Vec::new());
-    scheduler
+    scheduler(&[("a", 9)], 0)
 }
 
 #[test]
 fn only_the_unstarted_offer_is_withdrawn() {
     let mut scheduler = scheduler_with_offers();
-    scheduler.add(1..=2, |ready| ready.head.options.timeouts.start_to_close_ms = 0);
+    scheduler.add(1..=2, |ready| {
+        ready.head.options.debounced = Some(true);
+        ready.head.options.timeouts.start_to_close_ms = 0;
+    });
     assert_eq!(scheduler.step(), "1a 2a");
     let worker = "a".to_owned();
     let mut out = Vec::new();

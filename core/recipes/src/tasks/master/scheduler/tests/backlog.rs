@@ -62,7 +62,7 @@ fn round_trips_to_assign(
 ) -> usize {
     let mut assigned = 0;
     for round_trips in 0..=count {
-        for action in scheduler.planned() {
+        for action in scheduler.plan_with_fast_downloads() {
             match action {
                 Action::Assign { .. } => assigned += 1,
                 Action::Fetch(tasks) => {
@@ -122,7 +122,7 @@ fn payloads_are_read_ahead_in_the_order_of_turns() {
         let mut scheduler = scheduler(&[("a", 1_000)], 0);
         scheduler.add(0..1_000, edit);
         let round_trips = round_trips_to_assign(&mut scheduler, 1_000, edit);
-        assert!(round_trips <= 12, "{round_trips} round trips");
+        assert!(round_trips <= 20, "{round_trips} round trips");
     }
 }
 

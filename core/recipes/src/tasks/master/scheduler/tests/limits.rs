@@ -228,7 +228,10 @@ fn cancelled_task_keeps_its_slot_until_its_handler_returns() {
 #[test]
 fn late_start_counts_from_when_the_master_learns_of_it() {
     let mut scheduler = scheduler_with_offers();
-    scheduler.add(1..=2, with(&per_minute(1)));
+    scheduler.add(1..=2, |ready| {
+        with(&per_minute(1))(ready);
+        ready.head.options.debounced = Some(true);
+    });
     assert_eq!(scheduler.step(), "1a");
     scheduler.wait(3 * SECOND);
     let read = Action::ReadStarts { worker: "a".into(), tasks: vec![task(1)] };
