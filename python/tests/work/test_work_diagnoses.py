@@ -1,8 +1,9 @@
-"""Tests that a worker names what it has lost, and why it cannot decode a payload."""
+"""Tests that a worker stores or names what it has lost, and says why it cannot decode a payload."""
 
 from __future__ import annotations
 
 import shutil
+import threading
 from contextlib import closing
 
 import pytest
@@ -17,7 +18,6 @@ app.task(name="ping")(lambda: None)
 app.task(name="invoice")(lambda: None).schedule("nightly", cron="0 3 1 1 *")
 app.task(name="sweep")(lambda: None).schedule("weekly", cron="0 4 1 1 *")
 """
-LOST_SCHEDULE = r'no longer stored.* name="(\w+)"'
 
 ENCODINGS = {
     "utf-8-sig": "byte order mark",
@@ -27,7 +27,7 @@ ENCODINGS = {
 }
 
 
-def test_each_lost_schedule_is_reported_and_not_stored_again(tmp_path):
+def test_lost_schedules_are_stored_again(tmp_path):
     (tmp_path / "tasks.py").write_text(SCHEDULED)
     with (
         pinfold.Server() as server,
@@ -36,23 +36,13 @@ def test_each_lost_schedule_is_reported_and_not_stored_again(tmp_path):
         supervise(tmp_path, server.address, "-p1") as supervisor,
     ):
         [worker] = supervisor.wait_for('ready .* worker="(.*?)"')
-
-        def register_again(count):
-            server.expire_session(client.exists(f"/hazards/workers/{worker}").ephemeral_owner)
-            supervisor.wait_for("registered again", count)
-            app.remote("ping").submit().result(PATIENCE)
-
-        register_again(1)
-        assert supervisor.find(LOST_SCHEDULE) == []
-
+        stored = threading.Event()
         pinfold.delete_tree(client, "/hazards/schedules/weekly")
-        register_again(2)
-        assert supervisor.wait_for(LOST_SCHEDULE) == ["weekly"]
+        client.exists("/hazards/schedules/weekly", watch=lambda _: stored.set())
 
-        # Without its root, the worker registers again in the same session.
-        pinfold.delete_tree(client, "/hazards")
-        assert {*supervisor.wait_for(LOST_SCHEDULE, 3)[1:]} == {"nightly", "weekly"}
-        assert app.schedules() == []
+        server.expire_session(client.exists(f"/hazards/workers/{worker}").ephemeral_owner)
+        assert stored.wait(PATIENCE)
+        assert [it.name for it in app.schedules()] == ["nightly", "weekly"]
 
 
 def test_deleted_directory_is_named_when_a_child_cannot_be_replaced(hosts, tmp_path):

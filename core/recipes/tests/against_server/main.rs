@@ -48,6 +48,7 @@ mod tasks {
     mod capacity;
     mod claim;
     mod clock;
+    mod deployments;
     mod failures;
     mod functions;
     mod handler;
@@ -68,6 +69,7 @@ mod tasks {
     mod status;
     mod stopping;
     mod submission;
+    mod succession;
     mod waiting;
     mod workflows;
 }

@@ -244,6 +244,27 @@ async fn restore_restarts_the_counters_of_a_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn job_that_a_restore_has_discarded_does_not_count_as_done() {
+    let (server, client) = serve(&ADMIN).await;
+    let queue = TaskQueue::new(client, "/q");
+    let submit = async |queue: &TaskQueue, after| {
+        queue.submit_with("".into(), pinfold_recipes::TaskOptions::new().after(after)).await
+    };
+    submit(&queue, None).await.unwrap();
+    let admin = server.admin_address().unwrap();
+    let image = request(admin, "GET", "/commands/snapshot", &[SUPER_USER], b"").unwrap().body;
+    let discarded = submit(&queue, None).await.unwrap();
+    let restored = request(admin, "POST", "/commands/restore", &[SUPER_USER], &image).unwrap();
+    assert_eq!(restored.status, 200, "{}", restored.text());
+
+    let queue =
+        TaskQueue::new(Client::connect(Options::new(server.address())).await.unwrap(), "/q");
+    submit(&queue, None).await.unwrap();
+    let error = submit(&queue, Some(discarded)).await.unwrap_err();
+    assert!(error.message().contains("does not exist"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn disks_and_renewed_certificates_are_measured() {
     const EXPIRY: &str =
         "pinfold_certificate_expiry_timestamp_seconds{port=\"client\",position=\"1\"}";
