@@ -183,6 +183,12 @@ fn planted_bugs_that_free_a_job_too_early_or_a_key_too_late_are_caught() {
 }
 
 #[test]
+fn planted_bugs_that_let_an_older_version_win_are_caught() {
+    assert_caught(JOBS, 200, "restart-replaced", "started after it was replaced");
+    assert_caught(RECIPES, 200, "declare-only-at-start", "the schedules are");
+}
+
+#[test]
 fn planted_lifecycle_bugs_are_caught() {
     assert_caught(LIFECYCLE, 40, "found-beside-data", "is up but stuck at entry 0");
     // Only the even seeds change the members. In few of them the ensemble splits into two

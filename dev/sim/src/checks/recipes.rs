@@ -160,6 +160,7 @@ impl RecipeChecks {
         handler: Handler,
         now_ms: u64,
     ) -> Result<(), String> {
+        self.jobs.check_not_replaced(&id.1, id.0)?;
         let started = (handler, self.jobs.lineage(&id.1), self.functions.max_running_of(id));
         self.handlers.on_start(id, started, (&self.assignments, now_ms))
     }

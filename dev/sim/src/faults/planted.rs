@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 84] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 86] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -439,6 +439,16 @@ impl Bug {
             "keep-spared-key",
             jobs("keep-spared-key"),
             "retention keeps the key of a result that another task needs",
+        ),
+        (
+            "restart-replaced",
+            jobs("restart-replaced"),
+            "a task starts again although a later one has replaced it",
+        ),
+        (
+            "declare-only-at-start",
+            recipes("declare-only-at-start"),
+            "an App's schedules stay as a canary has left them",
         ),
     ];
 

@@ -6,6 +6,7 @@ mod barriers;
 mod caches;
 pub(crate) mod capacity;
 mod counter;
+mod deployments;
 mod hosts;
 pub(crate) mod jobs;
 mod locks;
@@ -134,6 +135,11 @@ pub(crate) async fn run(
     tokio::spawn(caches::follow(user()));
     if number == 2 {
         tokio::spawn(caches::change(user()));
+    }
+    if number == 1 {
+        tokio::spawn(deployments::run_remaining(user(), run_seed));
+    } else if number != 3 {
+        tokio::spawn(deployments::run_canaries(user()));
     }
     if number == 3 {
         let world =

@@ -1,9 +1,9 @@
 //! Compares the handlers that run at the same time, in every seed.
 //!
-//! A handler must not start beside another handler of its job, of its `key_until=finished` key or
-//! of its schedule. An `on_failure` job must not start beside the handler that has failed.
-//! `max_running` and a worker's capacity count handlers. No task returns to the queue while its
-//! handler runs.
+//! A handler must not start beside another handler of its job, of its `key_until=finished` key, of
+//! its debounce under a master, or of its schedule. An `on_failure` job must not start beside the
+//! handler that has failed. `max_running` and a worker's capacity count handlers. No task returns
+//! to the queue while its handler runs.
 //!
 //! A handler counts until it has returned or has been killed, with these documented exceptions:
 //!
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::assignments::{Assignment, AssignmentId, Assignments, End, EndCause, is_marked};
-use super::jobs::{Lineage, is_scheduled};
+use super::jobs::{EDITED, Lineage, is_scheduled};
 use super::limits::{KEYS, key_of};
 use crate::world::network::HostId;
 
@@ -114,7 +114,9 @@ impl HandlerChecks {
         )?;
 
         let Lineage { job, failed } = &self.running[id].lineage;
-        let key = head["key"].as_str().filter(|key| key.starts_with("finished"));
+        let is_debounce = |key: &str| key.starts_with(EDITED) && handler.kind != HostKind::Claimer;
+        let key =
+            head["key"].as_str().filter(|key| key.starts_with("finished") || is_debounce(key));
         let limit = key_of(head);
         let rivals = |rule| {
             let is_rival = |other: &AssignmentId, running: &Running, other_head: &Value| match rule

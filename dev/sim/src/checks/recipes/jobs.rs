@@ -30,6 +30,8 @@ pub(crate) const SCHEDULE: &str = "tick";
 pub(crate) const SCRAP: &str = "scrap";
 /// The key of some `on_failure` tasks.
 pub(crate) const ALERT_KEY: &str = "finished-alert";
+/// The start of the keys whose tasks are all submitted with `replace`.
+pub(crate) const EDITED: &str = "started-edited";
 /// How long the masters keep a result, unless its task sets another time.
 pub(crate) const RETENTION: Duration = Duration::from_secs(2);
 /// How long the masters keep a dead letter, in the runs in which they delete any.
@@ -136,6 +138,10 @@ struct Task {
     retried_at: i64,
     /// Whether an operator has deleted the task.
     is_removed: bool,
+    /// The zxid at which the task last lost its key, or 0 if it never has.
+    lost_key_at: i64,
+    /// Whether a submit has marked the task's dead letter, in order to take its key.
+    is_superseded: bool,
 }
 
 impl Task {
@@ -331,6 +337,13 @@ impl JobChecks {
                 (TreeEventKind::Created, _) | (TreeEventKind::DataChanged, Stage::Waiting) => {}
                 (TreeEventKind::DataChanged, Stage::Assigned) => {
                     self.on_mark(name, &head["cancelled"])?;
+                    continue;
+                }
+                (TreeEventKind::DataChanged, Stage::Dead) => {
+                    let is_superseded = head["superseded"] == true;
+                    self.tasks
+                        .entry(name.to_owned())
+                        .and_modify(|it| it.is_superseded = is_superseded);
                     continue;
                 }
                 _ => continue,
@@ -593,6 +606,7 @@ impl Task {
                 self.expiry_ms = now_ms + keep_ms;
             }
             Stage::Dead => {
+                self.is_superseded = false;
                 self.letter = head;
                 self.expiry_ms = now_ms + DEAD_RETENTION.as_millis() as i64;
             }

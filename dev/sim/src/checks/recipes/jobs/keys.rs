@@ -1,7 +1,8 @@
 //! Checks that a key lasts exactly as long as the retention of its task.
 //!
 //! A key is not deleted earlier, except together with its task. It does not outlast the retention
-//! of a result, even if that result is kept for another task.
+//! of a result, even if that result is kept for another task. A task with `replace` does not start
+//! once it has lost its key.
 
 use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 
@@ -24,10 +25,16 @@ impl JobChecks {
             let mut tasks = self.tasks.iter().rev();
             let holder =
                 tasks.find(|(name, it)| head["task"] == **name || head["id"] == it.head["id"]);
-            self.key_holders.extend(holder.map(|(name, _)| (key.to_owned(), name.clone())));
+            if let Some(name) = holder.map(|(name, _)| name.clone())
+                && let Some(former) = self.key_holders.insert(key.to_owned(), name.clone())
+                && former != name
+            {
+                self.tasks.entry(former).and_modify(|task| task.lost_key_at = self.zxid);
+            }
         } else if event.kind == TreeEventKind::Deleted
             && let Some(name) = self.key_holders.remove(key)
         {
+            self.tasks.entry(name.clone()).and_modify(|task| task.lost_key_at = self.zxid);
             let task = &self.tasks[&name];
             let has_expired =
                 !task.is_unfinished() && task.expiry_ms <= self.now_ms + CLOCK_TOLERANCE_MS;
@@ -37,6 +44,19 @@ impl JobChecks {
             )?;
         }
         Ok(())
+    }
+
+    /// Returns `true` if the key of the task `name` names it.
+    pub(super) fn has_key(&self, name: &str) -> bool {
+        let key = self.tasks[name].head["key"].as_str();
+        key.and_then(|key| self.key_holders.get(key)).is_some_and(|holder| holder == name)
+    }
+
+    /// Checks a handler that starts for the assignment with this fencing token.
+    pub(crate) fn check_not_replaced(&self, name: &str, token: i64) -> Result<(), String> {
+        let Some(task) = self.tasks.get(name) else { return Ok(()) };
+        let was_replaced = task.head["replace"] == true && (1..token).contains(&task.lost_key_at);
+        verify!(!was_replaced || self.has_key(name), "{name} started after it was replaced")
     }
 
     /// Checks that no result still has its key. Only a master enforces retention.

@@ -123,10 +123,10 @@ impl JobChecks {
     }
 
     /// Returns `true` if another task with the key or the schedule of `name` was unfinished at some
-    /// time after `zxid`.
+    /// time after `zxid`, or has superseded it.
     fn was_contested(&self, name: &str, zxid: i64) -> bool {
         let mut rivals = self.rivals(name, &self.tasks[name].head);
-        rivals.any(|(_, other)| other.was_unfinished_after(zxid))
+        self.tasks[name].is_superseded || rivals.any(|(_, other)| other.was_unfinished_after(zxid))
     }
 
     /// Returns the other tasks with the key or the schedule in `head`, which is that of `name`.
@@ -179,6 +179,10 @@ impl JobChecks {
         let task = &self.tasks[name];
         let is_named = self.repairs.open_calls.values().flatten().any(|named| named == name);
         verify!(is_named || !task.is_cancelled(), "{name} was revived although it was cancelled")?;
+        verify!(
+            !task.is_superseded || self.has_key(name),
+            "{name} was revived although it was superseded"
+        )?;
         if let Some(output) = task.forward()
             && forward_of(head).is_none()
         {
@@ -216,6 +220,8 @@ impl JobChecks {
     ) -> Result<(), String> {
         let key = head["key"].as_str();
         let conflicts = |other: &str| match key {
+            // A replaced task returns without its key, and does not start.
+            Some(_) if head["replace"] == true => false,
             // A submit takes such a key from a task that has started, but a retry does not.
             Some(key) if key.starts_with("started") => {
                 is_repair && self.key_holders.get(key).is_some_and(|holder| holder == other)

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::{RECENT, Script, pick};
 use crate::Random;
 use crate::checks::recipes::functions::HOOK;
-use crate::checks::recipes::jobs::{ALERT_KEY, Call, Handling, JOBS, SCHEDULE, SCRAP};
+use crate::checks::recipes::jobs::{ALERT_KEY, Call, EDITED, Handling, JOBS, SCHEDULE, SCRAP};
 use crate::checks::recipes::limits::{KEYS, LimitedKey};
 use crate::workload::recipes::{User, Waiting};
 
@@ -31,6 +31,8 @@ pub(super) async fn run((mut user, mut random): (User, Random), script: Script) 
     while user.phase.is_busy() {
         let submitted = if random.one_in(8) {
             debounce(&mut user, &mut random).await
+        } else if random.one_in(6) {
+            edit(&user, &mut random).await
         } else {
             submit(&user, script, &mut random).await
         };
@@ -99,6 +101,17 @@ async fn debounce(user: &mut User, random: &mut Random) -> Result<(), Error> {
     first.and(second).and(third)?;
     user.check(|checks| checks.recipes.jobs.check_debounced(&key, 3));
     Ok(())
+}
+
+/// Replaces a task that often fails, at whatever stage it is.
+async fn edit(user: &User, random: &mut Random) -> Result<(), Error> {
+    let call = Call { handling: Handling::FailOften, is_slow: random.one_in(3), ..Call::default() };
+    let options = TaskOptions::new()
+        .key(format!("{EDITED}-{}", random.below(2)))
+        .replace(true)
+        .max_attempts(1 + random.below(3) as u32)
+        .initial_backoff(Duration::from_millis(700));
+    user.job_queue().submit_with(to_json(&call).unwrap_or_default(), options).await.map(drop)
 }
 
 fn limit(&LimitedKey { name, max_running, max_starts, period_ms }: &LimitedKey) -> KeyLimit {
