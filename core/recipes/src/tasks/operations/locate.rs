@@ -226,11 +226,11 @@ fn read_record(
 }
 
 /// What is known of a task without its record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Presence {
     /// The task has provably been deleted or never existed.
     Gone,
-    Dead,
+    Dead(Stat),
     /// The task is elsewhere, or the client may not read it.
     Other,
 }
@@ -244,7 +244,7 @@ pub(crate) async fn presence(
     let paths = [layout.task(task), layout.result(task), layout.dead_letter(task)];
     let look = async {
         Ok(match try_join_all(paths.map(|path| client.exists(&path))).await?[..] {
-            [.., Some(_)] => Presence::Dead,
+            [.., Some(stat)] => Presence::Dead(stat),
             [None, None, None] => match locate(client, layout, task).await? {
                 Some(found) if !found.is_deleted(task) => Presence::Other,
                 _ => Presence::Gone,

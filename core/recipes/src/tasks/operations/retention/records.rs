@@ -7,13 +7,14 @@ use pinfold_client::{Client, Error, MultiOp, Outcome, Stat};
 use serde::Deserialize;
 
 use super::{Deletion, RetentionSweep, is_conflict};
-use crate::base::bulk::{self, batch_limit, window};
+use crate::base::bulk::{batch_limit, window};
 use crate::base::payload::decode;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::RecordKind;
 use crate::tasks::operations::call_receipts::receipt_deletion;
+use crate::tasks::operations::headers::read_headers;
 use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::operations::succession::release_key_ops;
@@ -107,8 +108,7 @@ impl RetentionSweep {
         Ok(records)
     }
 
-    /// Reads the missing headers of the records that are `wanted`. The protocol cannot read a part
-    /// of a znode, so this transfers the whole records.
+    /// Reads the missing headers of the records that are `wanted`.
     pub(crate) async fn read_heads(
         &self,
         records: &mut [Record],
@@ -118,22 +118,23 @@ impl RetentionSweep {
         let mut unread =
             records.iter_mut().filter(|record| record.head.is_none() && wanted(record));
         loop {
-            let mut reads = Vec::new();
+            let mut batch = Vec::new();
             let mut bytes = 0;
-            while reads.len() < batch_window(&self.client)
+            while batch.len() < batch_window(&self.client)
                 && bytes < MAX_BYTES_IN_FLIGHT
                 && let Some(record) = unread.next()
             {
                 bytes += usize::try_from(record.stat.data_length).unwrap_or(0);
-                let path = kind.path(&self.layout, &record.task.expand());
-                let read = bulk::get_sized(&self.client, &path, &record.stat);
-                reads.push((record, read));
+                batch.push(record);
             }
-            if reads.is_empty() {
+            if batch.is_empty() {
                 return Ok(());
             }
-            for (record, read) in reads {
-                let found = none_if_unreadable(read.await)?;
+
+            let stats: Vec<_> = batch.iter().map(|it| (it.task.expand(), it.stat)).collect();
+            let reads = read_headers(&self.client, &self.layout, kind, &stats).await;
+            for (record, read) in batch.into_iter().zip(reads) {
+                let found = none_if_unreadable(read)?;
                 record.head = found.map(|(data, _)| decode(&data).unwrap_or_default().0);
             }
         }

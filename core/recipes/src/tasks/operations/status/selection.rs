@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::iter::from_fn;
 
 use pinfold_client::Error;
-use pinfold_client::internal::{HeadRange, read_head_page};
 
 use super::StateReader;
 use crate::base::bulk::window;
@@ -14,6 +13,7 @@ use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::state::{JobState, Standing};
 use crate::tasks::model::task::FoundTask;
 use crate::tasks::operations::clock::ensure_server_time;
+use crate::tasks::operations::headers::has_pages;
 use crate::tasks::operations::scan::Scan;
 use crate::tasks::record::TaskId;
 
@@ -30,13 +30,9 @@ impl StateReader {
         none_if_missing(retry_on_disconnect(client, || client.sync(layout.root())).await).map(drop)
     }
 
-    /// Returns `false` if the server has no pages of headers, like Apache ZooKeeper. A listing may
-    /// then transfer all children, and a header comes only with its payload.
+    /// See [`has_pages`].
     pub(crate) async fn has_pages(&self) -> bool {
-        // Such a server lists the children instead, so this asks for a znode that has few.
-        let path = self.layout.master();
-        let read = || read_head_page(&self.client, &path, HeadRange::new("", "", 0));
-        !matches!(retry_on_disconnect(&self.client, read).await, Ok(None))
+        has_pages(&self.client, &self.layout).await
     }
 
     /// Starts a scan of the places in which the selected jobs can be.

@@ -131,7 +131,7 @@ impl Duplicate<'_> {
                 Presence::Gone if !is_planted(client, Failpoint::TrustDanglingKey) => {
                     ReusePlan::TakeOver { follows: CompactId::of(task) }
                 }
-                Presence::Dead => self.decide_for_failed(task).await?,
+                Presence::Dead(stat) => self.decide_for_failed(task, stat).await?,
                 _ => ReusePlan::Keep,
             });
         }
@@ -151,10 +151,10 @@ impl Duplicate<'_> {
         };
 
         Ok(match decision {
-            KeyDecision::Keep if matches!(found, Location::Dead(..)) => {
-                self.decide_for_failed(task).await?
-            }
-            KeyDecision::Keep => ReusePlan::Keep,
+            KeyDecision::Keep => match found {
+                Location::Dead(_, stat) => self.decide_for_failed(task, stat).await?,
+                _ => ReusePlan::Keep,
+            },
             KeyDecision::Replace => ReusePlan::Replace(replacement.unwrap_or_default()),
             KeyDecision::TakeOver if policy.until == KeyUntil::Started && !policy.replaces => {
                 ReusePlan::TakeOver { follows: None }
@@ -172,8 +172,8 @@ impl Duplicate<'_> {
     }
 
     /// Applies [`KeyUntil::Deleted`] to a task that has a dead letter.
-    async fn decide_for_failed(&self, task: &TaskId) -> Result<ReusePlan, Error> {
-        Ok(match Box::pin(supersede(self.client, self.layout, task)).await? {
+    async fn decide_for_failed(&self, task: &TaskId, stat: Stat) -> Result<ReusePlan, Error> {
+        Ok(match Box::pin(supersede(self.client, self.layout, task, stat)).await? {
             FailedHolder::KeepsKey => ReusePlan::Keep,
             FailedHolder::Superseded(follows) => ReusePlan::TakeOver { follows },
             FailedHolder::Changed => ReusePlan::Reconsider,
