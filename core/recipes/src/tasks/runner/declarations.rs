@@ -24,6 +24,7 @@ use crate::tasks::handles::schedules::Schedules;
 use crate::tasks::handles::schedules::declared::OtherVersions;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::aliases::declare_aliases;
+use crate::tasks::operations::retention::periods::Periods;
 use crate::tasks::operations::retention::task_periods::TaskPeriods;
 use crate::tasks::operations::shared_record::update_shared;
 use crate::tasks::runner::AppHost;
@@ -188,8 +189,11 @@ impl Declarations {
     }
 
     async fn declare(&self, others: &[StoredVersion]) -> Result<(), Error> {
-        let stores =
-            try_join3(self.store_schedules(others), self.store_aliases(), self.store_periods());
+        let stores = try_join3(
+            self.store_schedules(others),
+            self.store_aliases(),
+            self.store_periods(others),
+        );
         Box::pin(stores).await.map(drop)
     }
 
@@ -234,25 +238,41 @@ impl Declarations {
     }
 
     /// Stores the periods of the App's tasks. If there is no room, continues in the background.
-    async fn store_periods(&self) -> Result<(), Error> {
+    async fn store_periods(&self, others: &[StoredVersion]) -> Result<(), Error> {
         const ACTION: &str = "store the retention of the App's tasks";
-        match store_periods(&self.client, &self.layout, &self.app).await {
+        // A deletion cannot be undone, so a shorter period waits until the other versions have
+        // ended.
+        let longest = |task: &String| {
+            let running = others.iter().filter(|other| other.has_workers);
+            let sharing = running.filter(|other| other.manifest.tasks.contains(task));
+            sharing
+                .fold(self.app.periods(), |periods, other| periods.longer(other.manifest.periods))
+        };
+        let tasks: Vec<_> =
+            self.app.tasks.iter().map(|task| (task.clone(), longest(task))).collect();
+        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let is_compiled = self.version.is_none();
+
+        match store_periods(&client, &layout, &tasks, is_compiled).await {
             Err(error) if error.is(QuotaExceeded) => {}
             stored => return tolerate(stored, ACTION).map(drop),
         }
-        let (client, layout, app) = (self.client.clone(), self.layout.clone(), self.app.clone());
         tokio::spawn(async move {
-            let stored = retry_until_room(ACTION, || store_periods(&client, &layout, &app)).await;
-            drop(tolerate(stored, ACTION));
+            let store = || store_periods(&client, &layout, &tasks, is_compiled);
+            drop(tolerate(retry_until_room(ACTION, store).await, ACTION));
         });
         Ok(())
     }
 }
 
-async fn store_periods(client: &Client, layout: &Layout, app: &AppHost) -> Result<(), Error> {
+async fn store_periods(
+    client: &Client,
+    layout: &Layout,
+    tasks: &[(String, Periods)],
+    is_compiled: bool,
+) -> Result<(), Error> {
     let path = layout.retention();
-    let is_compiled = app.schedules.is_none();
-    let declare = |stored: &TaskPeriods| stored.declaring(&app.tasks, app.periods(), is_compiled);
+    let declare = |stored: &TaskPeriods| stored.declaring(tasks, is_compiled);
     retry_on_disconnect(client, || update_shared(client, layout, &path, declare)).await
 }
 
@@ -264,7 +284,8 @@ fn check_names(version: &Version, others: &[StoredVersion]) -> Result<(), Error>
     match taken.find(|name| version.manifest.schedules.contains(*name)) {
         Some(name) => Err(invalid_argument(format!(
             "schedule {name:?}: the running workers of another App declare a schedule with this \
-             name; give the two schedules distinct names, or stop those workers first"
+             name; give the two schedules distinct names, or if this App replaces the other, list \
+             one of the other's tasks in aliases"
         ))
         .with_path(version.path())),
         None => Ok(()),

@@ -19,10 +19,11 @@ use crate::base::session::{ErrorClass, classify, wait_for_watch};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::handles::schedules::declared::DeclaredRecords;
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::retention::periods::Periods;
 use crate::tasks::operations::shared_record::decode_shared;
 use crate::tasks::runner::AppHost;
 
-/// The names that a version declares.
+/// What the other versions need to know of a version.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Manifest {
@@ -31,6 +32,8 @@ pub(super) struct Manifest {
     /// The current name for each former one.
     pub(super) renamed: BTreeMap<String, String>,
     pub(super) schedules: BTreeSet<String>,
+    #[serde(flatten)]
+    pub(super) periods: Periods,
 }
 
 /// A version that is stored under the root.
@@ -55,8 +58,9 @@ impl Version {
             tasks: app.tasks.iter().cloned().collect(),
             renamed: app.aliases.clone(),
             schedules: schedules.keys().cloned().collect(),
+            periods: app.periods(),
         };
-        let mut hasher = Sha256::new_with_prefix(encode(&(&manifest, app.periods()), b""));
+        let mut hasher = Sha256::new_with_prefix(encode(&manifest, b""));
         for record in schedules.values() {
             hasher.update(Sha256::digest(record.data()));
         }
@@ -166,8 +170,12 @@ mod tests {
             tasks: ["new".into(), "old".into()].into(),
             renamed: [("old".into(), "new".into())].into(),
             schedules: ["nightly".into()].into(),
+            periods: Periods::default(),
         };
-        let json = r#"{"tasks":["new","old"],"renamed":{"old":"new"},"schedules":["nightly"]}"#;
+        let json = r#"{
+            "tasks":["new","old"],"renamed":{"old":"new"},"schedules":["nightly"],
+            "keep_results_ms":null,"keep_dead_ms":null
+        }"#;
         assert_stored(&manifest, json);
     }
 }

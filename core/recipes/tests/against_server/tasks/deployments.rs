@@ -115,6 +115,10 @@ async fn each_app_decides_the_retention_of_its_own_tasks() {
     let mail = start(&fixture, &mail).await;
     let billing = start(&fixture, &AppHost::new(&root).tasks(["charge"])).await;
 
+    // A canary does not shorten the periods of a running version.
+    let canary = AppHost::new(&root).tasks(["charge"]).keep_results(brief).keep_failed(brief);
+    let _canary = canary.worker().only(["other"]).start(&client).await.expect("start a canary");
+
     let mut records = Vec::new();
     for (name, app) in [("charge", &billing), ("mail", &mail)] {
         let submit = || queue.submit_with(Bytes::new(), TaskOptions::new().name(name));

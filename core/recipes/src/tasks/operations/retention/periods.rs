@@ -45,6 +45,15 @@ impl Periods {
         Periods::new(Some(DEFAULT_KEEP_RESULTS), None)
     }
 
+    /// Returns the longer of the two periods for each kind of record.
+    pub(crate) fn longer(self, other: Periods) -> Periods {
+        let longer = |one: Option<u64>, other: Option<u64>| Some(one?.max(other?));
+        Periods {
+            keep_results_ms: longer(self.keep_results_ms, other.keep_results_ms),
+            keep_dead_ms: longer(self.keep_dead_ms, other.keep_dead_ms),
+        }
+    }
+
     pub(crate) fn of(self, kind: RecordKind) -> Option<Duration> {
         let period = match kind {
             RecordKind::Done => self.keep_results_ms,

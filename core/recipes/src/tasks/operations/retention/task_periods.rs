@@ -42,19 +42,19 @@ impl TaskPeriods {
         Ok(found.map(|(data, _)| decode_shared(&data)).unwrap_or_default())
     }
 
-    /// Returns the record after an App has declared `periods` for its `tasks`.
+    /// Returns the record after an App has declared the periods of its `tasks`.
     ///
     /// A compiled App often only runs a task that Python or Node defines. If it has the default
     /// periods, it therefore leaves the entries of such Apps alone.
-    pub(crate) fn declaring(&self, tasks: &[String], periods: Periods, is_compiled: bool) -> Self {
-        let yields = is_compiled && periods == Periods::of_default_app();
+    pub(crate) fn declaring(&self, tasks: &[(String, Periods)], is_compiled: bool) -> Self {
         let mut declared = self.clone();
-        for task in tasks {
+        for (task, periods) in tasks {
+            let yields = is_compiled && *periods == Periods::of_default_app();
             if yields && self.tasks.get(task).is_some_and(|entry| !entry.compiled) {
                 continue;
             }
             let entry = declared.tasks.entry(task.clone()).or_default();
-            entry.periods = periods;
+            entry.periods = *periods;
             entry.compiled = is_compiled;
         }
         declared
@@ -136,17 +136,17 @@ mod tests {
         }"#;
         let stored: TaskPeriods = read(json);
         let periods = Periods::new(Some(Duration::from_millis(1)), None);
-        assert_stored(&stored.declaring(&["mail".into()], periods, true), json);
+        assert_stored(&stored.declaring(&[("mail".into(), periods)], true), json);
     }
 
     #[test]
     fn compiled_app_with_default_periods_replaces_only_entries_of_compiled_apps() {
-        let tasks = ["python".to_owned(), "rust".to_owned()];
+        let tasks = |periods| ["python", "rust"].map(|name| (name.to_owned(), periods));
         let hourly = Periods::new(Some(HOUR), Some(HOUR));
         let stored = TaskPeriods::default()
-            .declaring(&tasks[..1], hourly, false)
-            .declaring(&tasks[1..], hourly, true)
-            .declaring(&tasks, Periods::of_default_app(), true);
+            .declaring(&tasks(hourly)[..1], false)
+            .declaring(&tasks(hourly)[1..], true)
+            .declaring(&tasks(Periods::of_default_app()), true);
         let ages = stored.ages(RecordKind::Dead, hourly);
         assert_eq!((ages.of("python"), ages.of("rust")), (Some(HOUR), None));
         assert_eq!((ages.shortest(), ages.longest()), (Some(HOUR), None));
