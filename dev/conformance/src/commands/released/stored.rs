@@ -118,7 +118,8 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
     let _ports = lock_peer_ports(&files)?;
     let runtime = tokio::runtime::Runtime::new()?;
     let opening = runtime.block_on(OPENING.acquire())?;
-    if directory.join("backup").exists() {
+    let is_restored = directory.join("backup").exists();
+    if is_restored {
         let mut restore = Command::new(binary);
         step::output(restore.current_dir(directory).args(["restore", "backup", "data"]))?;
     }
@@ -132,7 +133,7 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
 
     let checks = async {
         for server in &servers {
-            compare_tree(server.address(), &expected).await?;
+            compare_tree(server.address(), &expected, is_restored).await?;
         }
         resume_session(&servers, &expected).await?;
         drop(opening);
@@ -233,7 +234,7 @@ pub(crate) async fn tree(client: &Client) -> Result<BTreeMap<String, Value>> {
 }
 
 /// Checks that the server at `address` has exactly the expected znodes.
-async fn compare_tree(address: &str, expected: &Expected) -> Result<()> {
+async fn compare_tree(address: &str, expected: &Expected, is_restored: bool) -> Result<()> {
     let client = Client::connect(Options::new(address)).await?;
     client.add_auth("digest", SUPER_USER).await?;
     client.sync("/").await?;
@@ -242,12 +243,34 @@ async fn compare_tree(address: &str, expected: &Expected) -> Result<()> {
     let mut mismatches = Vec::new();
     for path in expected.tree.keys().chain(found.keys()).collect::<BTreeSet<_>>() {
         let (expected, found) = (json!(expected.tree.get(path)), json!(found.get(path)));
-        if expected != found {
+        let is_extended =
+            is_restored && path.ends_with("/dead") && has_more_discards(&expected, &found);
+        if expected != found && !is_extended {
             mismatches.push(format!("{path} is {found}, expected {expected}"));
         }
     }
     ensure!(mismatches.is_empty(), "{}", mismatches.join("\n"));
     Ok(())
+}
+
+/// Returns `true` if a queue's `dead` znode differs only in the range of task numbers that a
+/// restore has added to its list.
+fn has_more_discards(expected: &Value, found: &Value) -> bool {
+    let split = |node: &Value| {
+        let mut node = node.clone();
+        let data =
+            BASE64_STANDARD.decode(node.get_mut("data")?.take().as_str().unwrap_or("")).ok()?;
+        // The length of the data.
+        node["stat"][8] = Value::Null;
+        let list: Value = serde_json::from_slice(&data).unwrap_or_default();
+        let ranges = Vec::<[u64; 2]>::deserialize(&list["discarded"]).unwrap_or_default();
+        Some((node, ranges))
+    };
+    let Some(((expected, before), (found, after))) = split(expected).zip(split(found)) else {
+        return false;
+    };
+    let is_kept = |old: &[u64; 2]| after.iter().any(|new| new[0] <= old[0] && old[1] <= new[1]);
+    expected == found && after.len() <= before.len() + 1 && before.iter().all(is_kept)
 }
 
 /// Checks that the open session can be resumed, and that closing it deletes its ephemeral znodes.

@@ -40,7 +40,7 @@ def book(entry: Paid | Refunded) -> None:
 
 
 with closing(app), closing(sqlite3.connect(path, timeout=60)) as database, app.worker():
-    while database.execute("SELECT 1 FROM pinfold_outbox").fetchall():
+    while database.execute("SELECT 1 FROM pinfold_outbox WHERE queue = '/till'").fetchall():
         time.sleep(0.05)
     assert not entries, f"a paused task ran: {entries}"
     jobs = [book.job(job.id) for job in app.jobs(task=book)]
