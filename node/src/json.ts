@@ -20,11 +20,7 @@ const IDS: ReadonlySet<string> = new Set<Id>([
 export type Json<T> = {
   readonly [Name in keyof T as T[Name] extends Date | null | Method
     ? never
-    : Name]: T[Name] extends bigint
-    ? Name extends Id
-      ? string
-      : number
-    : T[Name];
+    : Name]: T[Name] extends bigint ? (Name extends Id ? string : number) : T[Name];
 };
 
 type Method = (...args: never[]) => unknown;

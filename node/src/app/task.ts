@@ -17,13 +17,7 @@ import type { Outboxes } from "./outbox/outbox";
 import { encodeInputs, type Input } from "./output";
 import type { Conversions } from "./serializer";
 import { management, type TaskManagement } from "./task-management";
-import {
-  checkHandler,
-  computeKeys,
-  passOptions,
-  type Template,
-  templates,
-} from "./template";
+import { checkHandler, computeKeys, passOptions, type Template, templates } from "./template";
 import { encodeCall } from "./values";
 
 /** The result of a job whose handler returns `Returned`. JSON has null in place of undefined. */

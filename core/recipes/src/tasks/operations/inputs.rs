@@ -269,9 +269,9 @@ impl HeldTask {
         self.has_placeholders() || self.head.may_be_replaced()
     }
 
-    /// Returns the payload with each placeholder replaced by the result of its input, unless a later
-    /// task has replaced this one. The call reads the results that are not `known`, and retries
-    /// after a disconnect.
+    /// Returns the payload with each placeholder replaced by the result of its input, unless a
+    /// later task has replaced this one. The call reads the results that are not `known`, and
+    /// retries after a disconnect.
     pub(crate) async fn resolve_payload(
         &self,
         client: &Client,

@@ -1,9 +1,9 @@
 //! Keeps other servers from taking the rows of an outbox.
 //!
-//! A worker of permanent servers *binds* its App's rows to the random ID in `<root>/outbox/id`, with
-//! a row of the table. A relay whose queue has another ID, or none, then takes nothing. A worker that
-//! may not insert the row converts its first relayed one. Temporary servers bind nothing, and take
-//! no row from a table that has any mark of permanent ones.
+//! A worker of permanent servers *binds* its App's rows to the random ID in `<root>/outbox/id`,
+//! with a row of the table. A relay whose queue has another ID, or none, then takes nothing. A
+//! worker that may not insert the row converts its first relayed one. Temporary servers bind
+//! nothing, and take no row from a table that has any mark of permanent ones.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
