@@ -174,7 +174,7 @@ impl Declarations {
         }
         self.related = running;
         for other in departed {
-            match self.client.delete(&other.path, -1).await {
+            match self.client.delete(&other.path, other.joins).await {
                 // The version has returned, or another worker has deleted it.
                 Err(error) if classify(&error) == ErrorClass::Rejected => {}
                 deleted => deleted?,

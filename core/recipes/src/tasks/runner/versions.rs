@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{try_join, try_join_all};
 use pinfold_client::ErrorCode::{NoNode, NodeExists};
-use pinfold_client::{Client, Error};
+use pinfold_client::{Client, Error, MultiOp};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -42,6 +42,8 @@ pub(super) struct StoredVersion {
     pub(super) path: String,
     pub(super) manifest: Manifest,
     pub(super) has_workers: bool,
+    /// The version of the znode, which changes whenever a worker joins.
+    pub(super) joins: i32,
 }
 
 /// The version of this worker.
@@ -104,11 +106,13 @@ impl Version {
         *is_first |= stat.is_none_or(|stat| stat.num_children == 0);
 
         let member = OwnedZnode::reserve(client, &self.path);
-        let mut ops = Vec::new();
-        if stat.is_none() {
-            ops.push(creator.persistent_op(self.path.clone(), encode(&self.manifest, b"")));
-        }
-        ops.push(creator.ephemeral_op(member.path()));
+        let manifest = encode(&self.manifest, b"");
+        let write = match stat {
+            None => creator.persistent_op(self.path.clone(), manifest),
+            // A worker that has found this version departed must not delete its znode now.
+            Some(_) => MultiOp::set(&self.path, manifest, -1),
+        };
+        let ops = vec![write, creator.ephemeral_op(member.path())];
 
         let Err(error) = client.multi(ops).await else { return Ok(Some(member)) };
         if classify(&error) == ErrorClass::Rejected {
@@ -133,6 +137,7 @@ impl Version {
                 path,
                 manifest: decode_shared(&data),
                 has_workers: stat.num_children > 0,
+                joins: stat.version,
             }))
         };
         let reads: Vec<_> = paths.filter(|path| *path != self.path).map(read).collect();
