@@ -38,13 +38,13 @@ test(
   "a script uses the environment, waits for its result and exits by itself",
   withApp(app, async ({ server, client }) => {
     await client.addAuth("digest", "ann:secret");
-    await client.setAcl("/shop/tasks", [
+    await client.setAcl("/shop/keys", [
       { perms: 31, scheme: "auth", id: "" },
       { perms: 31 - 4, scheme: "world", id: "anyone" },
     ]);
     const script = `
       const { App } = require(${JSON.stringify(fileURLToPath(new URL("../..", import.meta.url)))});
-      const add = new App("/shop").remote("add", { delayMs: 200 });
+      const add = new App("/shop").remote("add", { delayMs: 200, key: "k" + process.pid });
       add.submit(1, 2).then((job) => job.result()).then(console.log);`;
     const run = (auth) => {
       const env = { ...process.env, PINFOLD_HOSTS: server.address, PINFOLD_AUTH: auth };
