@@ -225,7 +225,7 @@ fn read_record(
     })
 }
 
-/// What is known of a task without its record.
+/// The result of [`presence`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Presence {
     /// The task has provably been deleted or never existed.

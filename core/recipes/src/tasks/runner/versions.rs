@@ -23,7 +23,7 @@ use crate::tasks::operations::retention::periods::Periods;
 use crate::tasks::operations::shared_record::decode_shared;
 use crate::tasks::runner::AppHost;
 
-/// What the other versions need to know of a version.
+/// The tasks, schedules and retention that a version declares.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Manifest {

@@ -64,8 +64,8 @@ impl<'a> Exclusion<'a> {
         letters: &[&DeadTask],
     ) -> Result<Vec<Result<Reservation, String>>, Error> {
         let paths: Vec<_> = letters.iter().map(|letter| self.exclusive_path(letter)).collect();
-        // Only the first task with each key or schedule can get it. A task that may have lost its
-        // key for good is judged by itself.
+        // Only the first task with each key or schedule can get it. Each task that needs its own
+        // key is checked separately.
         let mut seen = HashSet::new();
         let mut contests = Vec::with_capacity(letters.len());
         for (letter, path) in letters.iter().zip(&paths) {

@@ -65,7 +65,7 @@ impl Relay {
     async fn check_now(&self, client: &Client, layout: &Layout) -> Result<Option<Marks>, String> {
         let is_temporary = has_capability(client, TEMPORARY).await.map_err(text)?;
         let marks = self.read_marks().await?;
-        // The name of an outbox can end with a remark that tells it from its namesakes.
+        // Outboxes with the same table name have a suffix, such as ` (2)`.
         let table = self.table.split(" (").next().unwrap_or_default();
         if is_temporary && marks.count > 0 {
             return Err(format!(
