@@ -21,7 +21,7 @@ use crate::base::in_transit::Transits;
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
 use crate::base::retry::Backoff;
-use crate::base::session::{ErrorClass, classify, has_ended, session_ended_error};
+use crate::base::session::{ErrorClass, classify, has_ended, session_ended_error, wait_for_watch};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::orphans::reclaim_orphans;
@@ -88,6 +88,8 @@ pub(super) struct Dispatcher {
     /// The pending requests, in order of arrival.
     requests: Vec<ClaimRequest>,
     pending_claims: FuturesUnordered<BoxFuture<'static, ClaimReply>>,
+    /// The tasks that have left the backlog until the task that they follow has ended.
+    successors: FuturesUnordered<BoxFuture<'static, TaskId>>,
     transits: Transits,
     /// The persistent watches on the queue. If there are none, the next pass sets them.
     watches: SelectAll<Watch>,
@@ -143,6 +145,7 @@ impl Dispatcher {
             inbox,
             requests: Vec::new(),
             pending_claims: FuturesUnordered::new(),
+            successors: FuturesUnordered::new(),
             transits,
             watches: SelectAll::new(),
             states: client.states(),
@@ -209,6 +212,9 @@ impl Dispatcher {
         while let Some(ended) = self.pending_claims.next().now_or_never().flatten() {
             self.on_claim_outcome(ended);
         }
+        while let Some(task) = self.successors.next().now_or_never().flatten() {
+            self.backlog.insert(task, None);
+        }
         self.requests.retain(|request| !request.reply.is_closed());
         if self.requests.is_empty() {
             return Ok(());
@@ -242,7 +248,7 @@ impl Dispatcher {
         self.requests.retain(|request| !request.reply.is_closed());
         for request in std::mem::take(&mut self.requests) {
             match self.pick_task(&request) {
-                Some(ready) => self.begin_claim(&creator, request, &ready),
+                Some(ready) => self.begin_claim(&creator, request, ready),
                 None => self.requests.push(request),
             }
         }
@@ -305,6 +311,7 @@ impl Dispatcher {
                 None => return false,
             },
             Some(ended) = self.pending_claims.next() => self.on_claim_outcome(ended),
+            Some(task) = self.successors.next() => self.backlog.insert(task, None),
             Some(event) = self.watches.next(), if is_alive => self.handle_event(event),
             _ = self.states.changed(), if is_alive => self.stale = true,
             Some(finding) = OptionFuture::from(hidden) => {
@@ -406,6 +413,7 @@ impl Dispatcher {
         let since_promotion = 1 + self.random() as u32 % PROMOTION_INTERVAL;
         self.backlog = Backlog::new(self.window(), CACHE_BYTES, since_promotion);
         self.graph = Graph::default();
+        self.successors.clear();
         self.backlog.insert_listing(&self.client, &self.layout).await?;
 
         let parents = parents.await?.0;
@@ -616,7 +624,7 @@ impl Dispatcher {
 
     /// Starts claiming a task and removes it from the backlog. If the task returns to the queue
     /// later, the watch adds it again.
-    fn begin_claim(&mut self, creator: &Creator, request: ClaimRequest, ready: &Ready) {
+    fn begin_claim(&mut self, creator: &Creator, request: ClaimRequest, ready: Ready) {
         self.backlog.remove(&ready.task);
         let pending = PendingClaim {
             client: self.client.clone(),
@@ -625,11 +633,14 @@ impl Dispatcher {
             worker: request.worker.clone(),
             task: ready.task.clone(),
             registration: Arc::clone(&request.registration),
-            ticket: self.policy.issue_ticket(&request.worker, ready, Instant::now()),
+            ticket: self.policy.issue_ticket(&request.worker, &ready, Instant::now()),
             in_transit: self.transits.begin(),
         };
         let task = ready.task.clone();
-        let outcome = pending.start(creator, ready);
+        let outcome = match ready.head.scheduling.follows {
+            None => pending.start(creator, &ready).left_future(),
+            Some(_) => pending.start_successor(creator.clone(), ready).boxed().right_future(),
+        };
         self.pending_claims
             .push(Box::pin(async move { ClaimReply { request, task, outcome: outcome.await } }));
     }
@@ -650,6 +661,10 @@ impl Dispatcher {
                 self.backlog.insert(task, None);
                 return self.requests.insert(0, request);
             }
+            Ok(ClaimOutcome::Follows(assignment)) => {
+                self.postpone_successor(task, &assignment);
+                return self.requests.insert(0, request);
+            }
             Ok(ClaimOutcome::Unavailable) => {
                 self.spread = (self.spread * 2).min(MAX_SPREAD);
                 return self.requests.insert(0, request);
@@ -661,6 +676,18 @@ impl Dispatcher {
             }
         };
         drop(request.reply.send(reply));
+    }
+
+    /// Returns `task` to the backlog when `assignment` may have ended. Its next claim checks again.
+    fn postpone_successor(&mut self, task: TaskId, assignment: &str) {
+        let client = self.client.clone();
+        let watched = client.exists_watch(assignment);
+        self.successors.push(Box::pin(async move {
+            if let Ok((Some(_), watch)) = watched.await {
+                drop(wait_for_watch(&client, watch).await);
+            }
+            task
+        }));
     }
 
     fn window(&self) -> usize {

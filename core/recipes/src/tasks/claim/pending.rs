@@ -22,6 +22,7 @@ use crate::tasks::operations::clock::now;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::job_log;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
+use crate::tasks::operations::succession::followed;
 use crate::tasks::record::{TaskId, assigned_head};
 
 /// The arguments for claiming one task for one worker.
@@ -43,6 +44,8 @@ pub(super) enum ClaimOutcome {
     NotApplied,
     /// Another worker claimed the task first, or the task's znode cannot be deleted.
     Unavailable,
+    /// The task must wait until the assignment with this path has ended.
+    Follows(String),
     /// The worker's registration has been deleted or replaced. The task is waiting.
     Unregistered,
 }
@@ -118,6 +121,21 @@ impl PendingClaim {
             let mut claim = Claim::new(&client, held_task, registration, ticket, in_transit);
             claim.payload = payload;
             Ok(ClaimOutcome::Claimed(Box::new(claim)))
+        }
+    }
+
+    /// Claims a task that has taken the key of another one, unless that one is still running.
+    pub(super) async fn start_successor(
+        self,
+        creator: Creator,
+        ready: Ready,
+    ) -> Result<ClaimOutcome, Error> {
+        let read = || followed(&self.client, &self.layout, ready.head.scheduling.follows);
+        match retry_on_disconnect(&self.client, read).await? {
+            Some(running) => {
+                Ok(ClaimOutcome::Follows(self.layout.assignment(&running.worker, &running.task)))
+            }
+            None => self.start(&creator, &ready).await,
         }
     }
 

@@ -1,9 +1,9 @@
 //! The order between a task and the one that takes its key while it is unfinished.
 //!
-//! The new task *follows* the old one, so the master postpones it while the old one is assigned. If
-//! the old task was submitted with `replace`, each worker that receives it again reads the key
-//! before it calls the handler. A takeover either precedes that assignment, and the worker sees it,
-//! or the new task waits for the assignment to end. The newer payload therefore runs last.
+//! The new task *follows* the old one, so it is neither assigned nor claimed while the old one is
+//! assigned. If the old task was submitted with `replace`, each worker that receives it again reads
+//! the key before it calls the handler. A takeover either precedes that assignment, and the worker
+//! sees it, or the new task waits for the assignment to end. The newer payload therefore runs last.
 
 use pinfold_client::{Client, Error, MultiOp};
 

@@ -43,6 +43,25 @@ async fn replacement_waits_for_the_running_task_which_never_starts_again() {
 }
 
 #[tokio::test]
+async fn replacement_is_claimed_only_after_the_running_task_has_ended() {
+    let fixture = Fixture::start();
+    let root = fixture.root("queue");
+    let queue = TaskQueue::new(fixture.client().await, &root);
+    let rival = TaskQueue::new(fixture.client().await, &root);
+    queue.submit_with("old".into(), debounced()).await.expect("submit");
+    let running = queue.claim("first").await.expect("claim");
+
+    let new = queue.submit_with("new".into(), debounced()).await.expect("submit");
+    let other = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
+    let overtaking = rival.claim("second").await.expect("claim");
+    assert_eq!(overtaking.task, other);
+
+    let (next, completed) = tokio::join!(rival.claim("second"), running.complete(Bytes::new()));
+    completed.expect("complete");
+    assert_eq!(next.expect("claim").task, new);
+}
+
+#[tokio::test]
 async fn retry_cancels_a_replaced_task_whose_successor_was_deleted() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));

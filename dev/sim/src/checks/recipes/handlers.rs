@@ -1,21 +1,9 @@
 //! Compares the handlers that run at the same time, in every seed.
 //!
 //! A handler must not start beside another handler of its job, of its `key_until=finished` key, of
-//! its debounce under a master, or of its schedule. An `on_failure` job must not start beside the
-//! handler that has failed. `max_running` and a worker's capacity count handlers. No task returns
-//! to the queue while its handler runs.
-//!
-//! A handler counts until it has returned or has been killed, with these documented exceptions:
-//!
-//! - When its session ends, a handler that no supervisor kills stops counting. A last attempt that
-//!   continues counts for all but an operator's retry, `on_failure` and a later function limit.
-//! - After its time limit, a handler that no supervisor kills counts only for its limit key, and
-//!   only if the worker can report it.
-//! - That also holds after a purge for the handler of a plain worker or a claim. After a
-//!   cancellation, such a handler counts for its job too.
-//!
-//! A claim is never reported. A worker can report a handler while it is registered, unless the run
-//! has had a fault or the master has changed within [`REPORT_MS`] of the revocation.
+//! its debounce, or of its schedule. An `on_failure` job must not start beside the handler that has
+//! failed. `max_running` and a worker's capacity count handlers. No task returns to the queue while
+//! its handler runs.
 
 use std::collections::BTreeMap;
 
@@ -114,9 +102,9 @@ impl HandlerChecks {
         )?;
 
         let Lineage { job, failed } = &self.running[id].lineage;
-        let is_debounce = |key: &str| key.starts_with(EDITED) && handler.kind != HostKind::Claimer;
-        let key =
-            head["key"].as_str().filter(|key| key.starts_with("finished") || is_debounce(key));
+        let key = head["key"]
+            .as_str()
+            .filter(|key| key.starts_with("finished") || key.starts_with(EDITED));
         let limit = key_of(head);
         let rivals = |rule| {
             let is_rival = |other: &AssignmentId, running: &Running, other_head: &Value| match rule
