@@ -32,7 +32,8 @@ impl<'a> KeyCheck<'a> {
         KeyCheck { queue, name, names }
     }
 
-    /// Fails if an App has submitted a job with `key`, which a submit would repeat.
+    /// Fails if an App has submitted a job with `key`, which a submit would repeat. Passes if the
+    /// task also has a job under the key as it is given, which a submit finds instead.
     pub(super) async fn reject_key_of_app(&self, key: &str) -> Result<(), Failure> {
         let find_under = async |name: &String| {
             let job = self.queue.find_job(slice::from_ref(name), key).await.ok()??;
@@ -40,6 +41,11 @@ impl<'a> KeyCheck<'a> {
         };
         let found = join_all(self.names.iter().map(&find_under)).await;
         let Some((job, stored)) = found.into_iter().flatten().next() else { return Ok(()) };
+        if let Ok(Some((_, task))) = self.queue.holder_of(key).await
+            && self.names.contains(&task)
+        {
+            return Ok(());
+        }
         Err(Failure::System(format!(
             "a job with the key {key:?} would repeat {job}, to which an App has given that key; to \
              match an App's job, pass the key {stored:?}"

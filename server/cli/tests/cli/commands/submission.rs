@@ -106,6 +106,16 @@ fn key_that_misses_the_job_of_an_app_is_refused() {
 }
 
 #[test]
+fn repeated_submit_finds_its_own_job_although_an_app_has_the_key() {
+    let server = server();
+    let submit =
+        |key| stdout(&server, &["queue", "submit", "/q", "x", "--name", "mail", "--key", key]);
+    let own = submit("k");
+    assert_ne!(submit("mail:k"), own);
+    assert_eq!(submit("k"), own);
+}
+
+#[test]
 fn key_that_returns_a_job_of_another_task_fails() {
     let server = server();
     let submit = |name| run(&server, &["queue", "submit", "/q", "x", "--name", name, "--key", "k"]);
