@@ -74,10 +74,10 @@ impl NativeTemplate {
         Ok(NativeTemplate { inner: throw(self.inner.with(&options, inner(handler)))? })
     }
 
-    /// Makes this the template that is found under the task's names.
+    /// Defines the task under its names, and declares the schedules in a JSON array.
     #[napi]
-    pub fn define(&self) -> napi::Result<()> {
-        throw(self.inner.define())
+    pub fn define(&self, schedules: String) -> napi::Result<()> {
+        throw(self.inner.define_with_schedules(&schedules))
     }
 
     /// Returns `true` if the jobs have an `onFailure` task.
@@ -96,12 +96,6 @@ impl NativeTemplate {
     #[napi]
     pub fn scheduled_functions(&self) -> Vec<String> {
         self.inner.scheduled_functions()
-    }
-
-    /// Declares the schedules in a JSON array.
-    #[napi]
-    pub fn declare(&self, schedules: String) -> napi::Result<()> {
-        throw(self.inner.declare(&schedules))
     }
 
     /// Returns the definition of a schedule that is added at run time, as JSON.

@@ -256,11 +256,8 @@ export class App {
     const route = this.#route(names);
     const template = this.#template(names, own as JobOptions<never>, traits.submitsOnce);
     const schedules = [schedule].flat().map((one) => toSchedule(template, one, this.#conversions));
-    if (schedules.length > 0) {
-      checked(`${subject}: `, () => template.native.declare(JSON.stringify(schedules)));
-      this.#scheduled.push(template);
-    }
-    checked(`${subject}: `, () => template.native.define());
+    checked(`${subject}: `, () => template.native.define(JSON.stringify(schedules)));
+    if (schedules.length > 0) this.#scheduled.push(template);
     for (const one of names) {
       this.#definitions.set(one, new Definition(one, handler as Handler, traits, route));
       this.#defined.set(one, template);

@@ -324,6 +324,17 @@ test("a scheduled job has submitOnce and the options of its onFailure task", asy
   assert.deepEqual([own.length, maxAttempts], [1, 7]);
 });
 
+test("a task whose definition is rejected leaves no schedule behind", async (t) => {
+  const [app] = newApp(t);
+  const schedule = { everyMs: HOUR_MS };
+  app.task("charge", () => {}, { onFailure: "alert" });
+  const message = /cannot use the key/;
+  assert.throws(() => app.task("alert", () => {}, { key: () => "k", schedule }), { message });
+  app.task("alert", () => {});
+  await app.worker();
+  assert.deepEqual(await app.schedules(), []);
+});
+
 test("a replay keeps the ID of an input although no worker has seen its dependent", async (t) => {
   const [app, echo] = newApp(t);
   const first = await echo.submit(1);

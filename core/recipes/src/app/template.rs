@@ -193,18 +193,38 @@ impl Template {
     /// Returns `INVALID_ARGUMENT` if a task has one of these names as its `on_failure`, and this
     /// task cannot be that.
     pub fn define(&self) -> Result<(), Error> {
-        let app = self.app()?;
-        let mut state = app.state();
-        let names: Vec<_> = [&self.0.name].into_iter().chain(&self.0.aliases).collect();
+        self.check_as_handler()?;
+        let named = self.own_names().map(|name| (name.clone(), self.clone()));
+        self.app()?.state().tasks.extend(named);
+        Ok(())
+    }
+
+    /// Does both [`Template::define`] and [`Template::declare`], or neither.
+    ///
+    /// # Errors
+    /// Returns the errors of those two methods.
+    pub fn define_with_schedules(&self, schedules: &str) -> Result<(), Error> {
+        self.check_as_handler()?;
+        self.declare(schedules)?;
+        self.define()
+    }
+
+    fn own_names(&self) -> impl Iterator<Item = &String> {
+        [&self.0.name].into_iter().chain(&self.0.aliases)
+    }
+
+    /// Fails if a task has named this one as its `on_failure`, and this one cannot be that.
+    fn check_as_handler(&self) -> Result<(), Error> {
         if self.unusable_on_failure().next().is_some() {
-            let is_own = |handler: &str| names.iter().any(|name| *name == handler);
+            let app = self.app()?;
+            let state = app.state();
+            let is_own = |handler: &str| self.own_names().any(|name| name == handler);
             for task in state.tasks.values().chain([self]) {
                 if task.0.handler.is_none() && task.0.given.on_failure().is_some_and(is_own) {
                     task.check_handler(self)?;
                 }
             }
         }
-        state.tasks.extend(names.into_iter().map(|name| (name.clone(), self.clone())));
         Ok(())
     }
 
