@@ -150,6 +150,18 @@ def generate_shape(random: Random, depth: int = 3, is_hashable: bool = False) ->
     return shape
 
 
+def generate_model(random: Random) -> Shape:
+    """Returns the shape of a Pydantic model with one field, which often has no specific type."""
+    field = generate_shape(random, depth=random.randrange(3))
+    annotation = random.choice([field.annotation, field.annotation, Any])
+    try:
+        cls = pydantic.create_model("Generated", field=(annotation, ...))
+    except pydantic.PydanticUserError:
+        cls = pydantic.create_model("Generated", field=(Any, ...))
+    # Without validation, the field has exactly the value that was drawn.
+    return Shape(cls, lambda random: cls.model_construct(field=field.draw(random)), is_exact=False)
+
+
 def _draw_some(shape: Shape, random: Random) -> list[Any]:
     return [shape.draw(random) for _ in range(random.randrange(3))]
 

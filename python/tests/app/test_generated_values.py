@@ -10,13 +10,14 @@ from collections import deque
 from collections.abc import Callable
 from datetime import datetime
 from decimal import Decimal
+from pathlib import PosixPath
 from random import Random
 from typing import Any
 from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
-from generated_values import CONVERSIONS, Shape, generate_shape
+from generated_values import BERLIN, CONVERSIONS, Shape, generate_model, generate_shape
 from test_round_trip import signature_for
 
 import pinfold
@@ -35,6 +36,8 @@ BASES = (int, float, str, tuple, dict, Decimal, datetime)
 CHANGES: list[tuple[type, type]] = [(base, base) for base in BASES]
 # An annotation that names the second class also accepts the first.
 CHANGES += [(int, float), (tuple, list), (set, frozenset), (frozenset, set)]
+# Pydantic converts these to the equal value of the class that their field names.
+CONVERTED_BY_MODELS = (int, float, str, list, tuple, dict, PosixPath)
 
 
 @dataclasses.dataclass
@@ -43,12 +46,15 @@ class Comparison:
 
     is_exact: bool
     is_result: bool
+    is_in_model: bool = False
 
     def check(self, sent: Any, received: Any) -> None:
         if type(received) is not type(sent):
             assert self._may_become(sent, type(received)), f"{sent!r} became {received!r}"
-        if isinstance(sent, pydantic.BaseModel):
-            assert received == (sent.model_dump(mode="json") if type(received) is dict else sent)
+        if isinstance(sent, pydantic.BaseModel) and type(received) is dict:
+            assert received == sent.model_dump(mode="json")
+        elif isinstance(sent, pydantic.BaseModel):
+            dataclasses.replace(self, is_in_model=True).check(vars(sent), vars(received))
         elif dataclasses.is_dataclass(sent):
             self.check(vars(sent), received if type(received) is dict else vars(received))
         elif isinstance(sent, dict):
@@ -62,7 +68,8 @@ class Comparison:
                 assert any(self._has_arrived(item, it) for it in received), f"{item!r} is missing"
         elif isinstance(sent, datetime):
             assert received.isoformat() == sent.isoformat()
-            if isinstance(sent.tzinfo, ZoneInfo) and not self.is_result:
+            is_offset_enough = self.is_result or (self.is_in_model and sent.tzinfo is not BERLIN)
+            if isinstance(sent.tzinfo, ZoneInfo) and not is_offset_enough:
                 assert received.tzinfo is sent.tzinfo
         else:
             assert received == sent
@@ -82,6 +89,8 @@ class Comparison:
     def _may_become(self, sent: Any, cls: type) -> bool:
         if self.is_exact or type(sent) is bool:
             return False
+        if self.is_in_model and type(sent) in CONVERTED_BY_MODELS:
+            return True
         if dataclasses.is_dataclass(sent) or isinstance(sent, pydantic.BaseModel):
             return self.is_result and cls is dict
         return any(isinstance(sent, base) and cls is other for base, other in CHANGES)
@@ -117,16 +126,25 @@ def check_result(signature: Signature, shape: Shape, value: Any) -> bool:
     return True
 
 
-@pytest.mark.parametrize("check", [check_argument, check_result])
-def test_value_arrives_or_is_refused(check: Callable[[Signature, Shape, Any], bool]) -> None:
+@pytest.mark.parametrize(
+    ("generate", "check"),
+    [
+        (generate_shape, check_argument),
+        (generate_shape, check_result),
+        (generate_model, check_argument),
+    ],
+)
+def test_value_arrives_or_is_refused(
+    generate: Callable[[Random], Shape], check: Callable[[Signature, Shape, Any], bool]
+) -> None:
     arrived = 0
     for seed in SEEDS:
         random = Random(seed)
-        shape = generate_shape(random)
+        shape = generate(random)
         value = shape.draw(random)
         try:
             arrived += check(signature_for(shape.annotation, Serializer(CONVERSIONS)), shape, value)
         except Exception as error:
             raise AssertionError(f"seed {seed}: {value!r} as {shape.annotation}") from error
     # Refusing every value would also be correct.
-    assert arrived >= len(SEEDS) // 2
+    assert arrived >= len(SEEDS) // (3 if generate is generate_model else 2)

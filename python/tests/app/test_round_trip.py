@@ -6,7 +6,7 @@ import inspect
 import json
 from collections import defaultdict
 from collections.abc import Callable
-from datetime import date, time, timedelta
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from http import HTTPStatus
@@ -242,6 +242,48 @@ def test_change_only_warns_for_a_remote_task(annotation: Any, value: Any, change
 @pytest.mark.parametrize(("annotation", "value"), [it[:2] for it in CHANGES])
 def test_change_in_a_result_does_not_fail_its_job(annotation: Any, value: Any) -> None:
     assert signature_for(annotation).encode_result(value)
+
+
+class Meeting(BaseModel):
+    start: datetime
+    reminders: set[datetime] = set()
+
+
+IN_BERLIN = datetime(2030, 1, 2, tzinfo=ZoneInfo("Europe/Berlin"))
+
+
+@pytest.mark.parametrize(
+    ("value", "change"),
+    [
+        (Event(details={"price": Decimal("9.99")}), r"\['price'\] .* a Decimal .* arrives as str"),
+        (Event(details={"days": (date.min,)}), r"\['days'\]\[0\] .* a date .* arrives as str"),
+        (Event(details={"patch": Patch()}), "a Patch .* arrives as dict"),
+        (Meeting(start=IN_BERLIN), "start has the time zone Europe/Berlin"),
+        (Meeting(start=datetime.min, reminders={IN_BERLIN}), "reminders has the time zone"),
+    ],
+)
+def test_model_that_would_lose_a_class_or_a_zone_is_rejected(value: Any, change: str) -> None:
+    with pytest.raises(TypeError, match=change):
+        signature_for(type(value)).encode_call((value,), {})
+    # A remote task gets plain JSON data.
+    assert signature_for(type(value), is_defined=False).encode_call((value,), {})
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        Event(details={"status": HTTPStatus.OK, "rows": [{"a": 1.5}, None]}),
+        Meeting(start=IN_BERLIN.astimezone(ZoneInfo("UTC"))),
+        Meeting(start=IN_BERLIN.astimezone(ZoneInfo("Asia/Tokyo"))),
+    ],
+)
+def test_model_with_plain_data_or_a_constant_offset_arrives(value: Any) -> None:
+    assert deliver(signature_for(type(value)), value).args == (value,)
+
+
+def test_scalar_in_an_untyped_field_of_a_result_causes_a_warning() -> None:
+    with pytest.warns(RuntimeWarning, match="a Decimal .* arrives as str"):
+        assert signature_for(Event).encode_result(Event(details={"price": Decimal(1)}))
 
 
 def test_validator_that_would_change_a_value_again_is_detected() -> None:

@@ -75,7 +75,7 @@ class Model(Codec):
         try:
             data = self._adapter.dump_python(value, mode="json", by_alias=by_alias, **self._writing)
             return to_plain(data)
-        except (ValueError, TypeError) as error:
+        except (AttributeError, ValueError, TypeError) as error:
             raise MismatchError(f"cannot be serialized as {self.name}: {error}") from None
 
     def _validate(self, data: Any, options: dict[str, Any]) -> Any:

@@ -75,15 +75,20 @@ def _zone_of(moment: datetime) -> str | None:
         # A zone that was read from a file can have any key.
         with suppress(*_UNKNOWN_ZONE):
             return ZoneInfo(moment.tzinfo.key).key
-    offset = moment.utcoffset()
-    # A zone of pytz passes, because it also keeps its offset in arithmetic.
-    if moment.tzinfo.utcoffset(None) is None and any(
-        moment.replace(month=month, day=15).utcoffset() != offset for month in range(1, 13)
-    ):
+    if has_varying_offset(moment):
         raise ChangeError(
             "has a time zone that would become a fixed offset; use a ZoneInfo, or convert it to UTC"
         )
     return None
+
+
+def has_varying_offset(moment: datetime) -> bool:
+    """Returns ``True`` if the zone of ``moment`` has another offset at some time of its year."""
+    if moment.tzinfo is None or moment.tzinfo.utcoffset(None) is not None:
+        return False
+    offset = moment.utcoffset()
+    # A zone of pytz passes, because it also keeps its offset in arithmetic.
+    return any(moment.replace(month=month, day=15).utcoffset() != offset for month in range(1, 13))
 
 
 def _in_zone(moment: datetime, name: Any) -> datetime:
