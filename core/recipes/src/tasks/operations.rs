@@ -12,6 +12,7 @@ pub(crate) mod controls;
 pub(crate) mod dead_letter;
 pub(crate) mod discards;
 pub(crate) mod failure_task;
+pub(crate) mod fence;
 pub(crate) mod headers;
 pub(crate) mod identity;
 pub(crate) mod inputs;

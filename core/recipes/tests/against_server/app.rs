@@ -71,6 +71,36 @@ where
 }
 
 #[tokio::test]
+async fn shorter_retention_applies_once_the_former_version_has_stopped() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let old = app(&fixture, &root);
+    let old_worker = Working::start(&old, adder(), 1);
+    let sum = old.submit(ADD, (1, 2)).await.unwrap();
+    assert_eq!(sum.result().await.unwrap(), 3);
+    let results = format!("{root}/results");
+    let expiry = async |job: &str| {
+        let path = format!("{results}/{job}");
+        while let (Some(_), mut watch) = client.exists_watch(&path).await.unwrap() {
+            watch.next().await;
+        }
+    };
+
+    // The result of a task that only the new version has shows that its period is in force.
+    let brief = Some(Duration::from_millis(1));
+    let new = App::builder(&root).hosts(&fixture.hosts).keep_results(brief).build().unwrap();
+    let _new_worker = Working::start(&new, adder().task(RUN, async |_, ()| Ok(())), 1);
+    let (_, _, mut finished) = client.get_children_watch(&results).await.unwrap();
+    let later = old.submit(RUN, ()).await.unwrap();
+    finished.next().await;
+    expiry(later.id().as_str()).await;
+    assert_eq!(sum.info().await.unwrap().state, JobState::Done);
+
+    old_worker.stop().await;
+    expiry(sum.id().as_str()).await;
+}
+
+#[tokio::test]
 async fn handlers_receive_serde_types_state_and_details() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Order {

@@ -19,6 +19,7 @@ use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::schedule::definition::ScheduleDefinition;
 use crate::tasks::model::schedule::record::{ScheduleRecord, ScheduleStatus};
 use crate::tasks::operations::clock::now;
+use crate::tasks::operations::fence::Fence;
 use crate::tasks::record::TaskId;
 
 /// The maximum number of concurrent schedule reads.
@@ -40,12 +41,18 @@ pub(super) type Found = Result<ScheduleRecord, String>;
 pub struct Schedules {
     pub(super) client: Client,
     pub(super) layout: Layout,
+    /// Guards the writes with which a worker declares its schedules.
+    fence: Fence,
 }
 
 impl Schedules {
     /// Creates a handle to the schedules of the queue under `root`.
     pub fn new(client: Client, root: &str) -> Schedules {
-        Schedules { client, layout: Layout::new(root) }
+        Schedules { client, layout: Layout::new(root), fence: Fence::default() }
+    }
+
+    pub(crate) fn fenced(self, fence: Fence) -> Schedules {
+        Schedules { fence, ..self }
     }
 
     /// Adds a schedule, or replaces the schedule with the same name.
@@ -190,7 +197,7 @@ impl Schedules {
             let Some(record) = modify(record)? else { return Ok(()) };
             let data = record.data();
             let written = match version {
-                Some(version) => self.client.set(&path, data, version).await.map(drop),
+                Some(version) => self.write(vec![MultiOp::set(&path, data, version)]).await,
                 None => self.create(&path, data).await,
             };
             match written {
@@ -207,11 +214,15 @@ impl Schedules {
 
     async fn create(&self, path: &str, data: Bytes) -> Result<(), Error> {
         let creator = self.layout.creator(&self.client).await?;
-        let created = self.client.multi(self.create_ops(&creator, path, data)).await;
+        let created = self.write(self.create_ops(&creator, path, data)).await;
         if created.as_ref().is_err_and(|error| error.is(NoNode)) {
             creator.create_path(&self.client, &self.layout.schedules()).await?;
         }
-        created.map(drop)
+        created
+    }
+
+    async fn write(&self, ops: Vec<MultiOp>) -> Result<(), Error> {
+        self.fence.write(&self.client, ops).await
     }
 
     /// Returns the operations that create a schedule's znode with a random version from 0 to 7.

@@ -6,6 +6,7 @@ use pinfold_client::{Client, Error};
 
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::fence::Fence;
 use crate::tasks::operations::shared_record::update_shared;
 use crate::tasks::record::aliases::Aliases;
 
@@ -19,9 +20,10 @@ pub(crate) async fn read_aliases(client: &Client, layout: &Layout) -> Result<Ali
 pub(crate) async fn declare_aliases(
     client: &Client,
     layout: &Layout,
+    fence: &Fence,
     tasks: &[String],
     renamed: &BTreeMap<String, String>,
 ) -> Result<(), Error> {
     let declare = |stored: &Aliases| stored.declaring(tasks, renamed);
-    update_shared(client, layout, &layout.aliases(), declare).await
+    update_shared(client, layout, fence, &layout.aliases(), declare).await.map(drop)
 }

@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
-use pinfold_client::{Client, CreateMode, Error};
+use pinfold_client::{Client, Error, MultiOp};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::base::payload::{decode, encode};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::fence::Fence;
 
 /// Decodes a shared record. An invalid one counts as empty.
 pub(crate) fn decode_shared<R: Default + DeserializeOwned>(data: &Bytes) -> R {
@@ -16,13 +17,14 @@ pub(crate) fn decode_shared<R: Default + DeserializeOwned>(data: &Bytes) -> R {
 }
 
 /// Applies `change` to the record at `path`, and starts over after a concurrent write. Writes
-/// nothing if the record is unchanged.
+/// nothing if the record is unchanged. Returns the record as it was before.
 pub(crate) async fn update_shared<R>(
     client: &Client,
     layout: &Layout,
+    fence: &Fence,
     path: &str,
     change: impl Fn(&R) -> R,
-) -> Result<(), Error>
+) -> Result<R, Error>
 where
     R: Default + PartialEq + Serialize + DeserializeOwned,
 {
@@ -31,21 +33,18 @@ where
         let stored = found.as_ref().map(|(data, _)| decode_shared(data)).unwrap_or_default();
         let changed = change(&stored);
         if changed == stored {
-            return Ok(());
+            return Ok(stored);
         }
 
         let data = encode(&changed, b"");
-        let written = match found {
-            Some((_, stat)) => client.set(path, data, stat.version).await.map(drop),
-            None => {
-                let creator = layout.control_creator(client).await?;
-                creator.create(client, path, data, CreateMode::Persistent).await.map(drop)
-            }
+        let write = match found {
+            Some((_, stat)) => MultiOp::set(path, data, stat.version),
+            None => layout.control_creator(client).await?.persistent_op(path.to_owned(), data),
         };
-        match written {
+        match fence.write(client, vec![write]).await {
             Err(error) if error.is(NoNode) => layout.prepare(client).await?,
             Err(error) if error.is(BadVersion) || error.is(NodeExists) => {}
-            written => return written,
+            written => return written.map(|()| stored),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Every worker declares them when it starts. A [version](super::versions) declares them again when
 //! it returns after it has lost all its workers, and when a related version has lost its last one.
 //! The departure of any other worker changes nothing, so a rolling update does not alternate
-//! between two versions.
+//! between two versions. Each write is [fenced](Fence) by the worker's znode in its version.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures::future::try_join3;
 use pinfold_client::ErrorCode::QuotaExceeded;
-use pinfold_client::{AddWatchMode, Client, Error, Watch};
+use pinfold_client::{AddWatchMode, Client, Error, MultiOp, Watch};
 use tokio::time::sleep;
 
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -24,8 +24,8 @@ use crate::tasks::handles::schedules::Schedules;
 use crate::tasks::handles::schedules::declared::OtherVersions;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::aliases::declare_aliases;
-use crate::tasks::operations::retention::periods::Periods;
-use crate::tasks::operations::retention::task_periods::TaskPeriods;
+use crate::tasks::operations::fence::{Fence, is_fenced};
+use crate::tasks::operations::retention::task_periods::{DeclaredPeriods, TaskPeriods};
 use crate::tasks::operations::shared_record::update_shared;
 use crate::tasks::runner::AppHost;
 use crate::tasks::runner::versions::{StoredVersion, Version};
@@ -39,8 +39,7 @@ pub(super) struct Declarations {
     app: AppHost,
     layout: Layout,
     client: Client,
-    /// `None` if the App's language cannot declare schedules.
-    version: Option<Version>,
+    version: Version,
     /// The worker's znode in its version, unless it has been lost or could not be created.
     member: Option<OwnedZnode>,
     /// The paths of the related versions that had workers at the last look.
@@ -59,29 +58,31 @@ impl Declarations {
         let layout = Layout::new(&app.root);
         let schedules = Schedules::new(client.clone(), &app.root);
         let records = app.schedules.as_ref().map(|all| schedules.declared_records(&app.tasks, all));
-        let version = records.transpose()?.map(|records| Version::new(&layout, app, &records));
-
-        // The worker joins before it reads the others, so that two Apps cannot miss each other.
-        let mut member = None;
-        let mut others = Vec::new();
-        if let Some(version) = &version {
-            let joined = tolerate(version.join(client).await, "register the App's version")?;
-            member = joined.map(|(member, _)| member);
-            others = retry_on_disconnect(client, || version.others(client)).await?;
-            check_names(version, &others)?;
-        }
-
-        let declarations = Declarations {
+        let version = Version::new(&layout, app, &records.transpose()?.unwrap_or_default());
+        let mut declarations = Declarations {
             app: app.clone(),
             layout,
             client: client.clone(),
             version,
-            member,
+            member: None,
             related: BTreeSet::new(),
             is_due: false,
         };
-        declarations.declare(&others).await?;
-        Ok(declarations)
+        loop {
+            match declarations.join_and_declare().await {
+                Err(error) if is_fenced(&error) => {}
+                declared => return declared.map(|()| declarations),
+            }
+        }
+    }
+
+    async fn join_and_declare(&mut self) -> Result<(), Error> {
+        // The worker joins before it reads the others, so that two Apps cannot miss each other.
+        let joined = tolerate(self.version.join(&self.client).await, "register the App's version")?;
+        self.member = joined.map(|(member, _)| member);
+        let others = self.others().await?;
+        check_names(&self.version, &others)?;
+        self.declare(&others).await
     }
 
     /// Declares again whenever that is needed, until `worker` drains.
@@ -96,8 +97,6 @@ impl Declarations {
                 self.member = None;
                 self.client = client;
             }
-            // Without a version, a worker cannot tell whether the servers have lost data.
-            self.is_due |= self.version.is_none();
         }
     }
 
@@ -106,6 +105,10 @@ impl Declarations {
         while !worker.is_draining() {
             match self.follow(worker).await {
                 Ok(()) => backoff.wait().await,
+                Err(error) if is_fenced(&error) => {
+                    self.on_member_deleted();
+                    backoff.wait().await;
+                }
                 Err(error) if classify(&error) == ErrorClass::Rejected => {
                     tracing::debug!(%error, "cannot keep the App's declarations; retrying later");
                     sleep(RETRY_DELAY).await;
@@ -120,8 +123,8 @@ impl Declarations {
     /// Follows the versions until the connection or the worker's znode is lost.
     async fn follow(&mut self, worker: &Worker) -> Result<(), Error> {
         let client = &self.client.clone();
-        if let (Some(version), None) = (&self.version, &self.member) {
-            let (member, is_first) = version.join(client).await?;
+        if self.member.is_none() {
+            let (member, is_first) = self.version.join(client).await?;
             self.member = Some(member);
             self.is_due |= is_first;
         }
@@ -130,11 +133,10 @@ impl Declarations {
             self.is_due = false;
         }
 
-        let (Some(version), Some(member)) = (&self.version, &self.member) else {
-            return pending().await;
+        let Some(member) = self.member.as_ref().map(|member| member.path().to_owned()) else {
+            return Ok(());
         };
-        let member = member.path().to_owned();
-        if version.wait_for_turn(client, &member).await? {
+        if self.version.wait_for_turn(client, &member).await? {
             // A restored watch would not report what has changed during the disconnect.
             let mut states = client.states();
             states.mark_unchanged();
@@ -151,16 +153,26 @@ impl Declarations {
                 }
             }
         }
-        self.member = None;
+        self.on_member_deleted();
         Ok(())
+    }
+
+    /// Prepares to join and declare again, because the declarations may have been deleted too.
+    fn on_member_deleted(&mut self) {
+        if let Some(member) = self.member.take() {
+            member.forget();
+        }
+        self.is_due = true;
     }
 
     /// Declares again if a related version has lost its last worker, and deletes its znode.
     async fn succeed_departed(&mut self, worker: &Worker) -> Result<(), Error> {
         let others = self.others().await?;
-        let Some(version) = &self.version else { return Ok(()) };
-        let related = others.iter().filter(|other| version.is_related_to(other));
-        let (running, departed): (Vec<_>, Vec<_>) = related.partition(|other| other.has_workers);
+        let related = others.iter().filter(|other| self.version.is_related_to(other));
+        let (alike, unlike): (Vec<_>, Vec<_>) =
+            related.partition(|other| self.version.is_like(other));
+        let (running, departed): (Vec<_>, Vec<_>) =
+            alike.into_iter().partition(|other| other.has_workers);
         let running: BTreeSet<_> = running.iter().map(|other| other.path.clone()).collect();
         if worker.is_draining() {
             return Ok(());
@@ -171,12 +183,15 @@ impl Declarations {
             && !is_planted(&self.client, Failpoint::DeclareOnlyAtStart)
         {
             self.declare(&others).await?;
+        } else if unlike.iter().any(|other| !other.has_workers) {
+            self.store_periods(&others).await?;
         }
         self.related = running;
         for other in departed {
-            match self.client.delete(&other.path, other.joins).await {
+            let delete = vec![MultiOp::delete(&other.path, other.joins)];
+            match self.fence().write(&self.client, delete).await {
                 // The version has returned, or another worker has deleted it.
-                Err(error) if classify(&error) == ErrorClass::Rejected => {}
+                Err(error) if classify(&error) == ErrorClass::Rejected && !is_fenced(&error) => {}
                 deleted => deleted?,
             }
         }
@@ -184,8 +199,11 @@ impl Declarations {
     }
 
     async fn others(&self) -> Result<Vec<StoredVersion>, Error> {
-        let Some(version) = &self.version else { return Ok(Vec::new()) };
-        retry_on_disconnect(&self.client, || version.others(&self.client)).await
+        retry_on_disconnect(&self.client, || self.version.others(&self.client)).await
+    }
+
+    fn fence(&self) -> Fence {
+        Fence::new(self.member.as_ref().map(OwnedZnode::path))
     }
 
     async fn declare(&self, others: &[StoredVersion]) -> Result<(), Error> {
@@ -199,7 +217,7 @@ impl Declarations {
 
     async fn store_schedules(&self, others: &[StoredVersion]) -> Result<(), Error> {
         let Some(declared) = &self.app.schedules else { return Ok(()) };
-        let schedules = Schedules::new(self.client.clone(), &self.app.root);
+        let schedules = Schedules::new(self.client.clone(), &self.app.root).fenced(self.fence());
         let mut known = self.summarize(others);
         loop {
             schedules.declare_beside(&self.app.tasks, declared, &known).await?;
@@ -232,7 +250,8 @@ impl Declarations {
         if app.schedules.is_none() {
             return Ok(());
         }
-        let declare = || declare_aliases(client, layout, &app.tasks, &app.aliases);
+        let fence = self.fence();
+        let declare = || declare_aliases(client, layout, &fence, &app.tasks, &app.aliases);
         let stored = retry_on_disconnect(client, declare).await;
         tolerate(stored, "store the tasks' aliases for the command line").map(drop)
     }
@@ -240,40 +259,39 @@ impl Declarations {
     /// Stores the periods of the App's tasks. If there is no room, continues in the background.
     async fn store_periods(&self, others: &[StoredVersion]) -> Result<(), Error> {
         const ACTION: &str = "store the retention of the App's tasks";
-        // A deletion cannot be undone, so a shorter period waits until the other versions have
-        // ended.
-        let longest = |task: &String| {
-            let running = others.iter().filter(|other| other.has_workers);
-            let sharing = running.filter(|other| other.manifest.tasks.contains(task));
-            sharing
-                .fold(self.app.periods(), |periods, other| periods.longer(other.manifest.periods))
-        };
-        let tasks: Vec<_> =
-            self.app.tasks.iter().map(|task| (task.clone(), longest(task))).collect();
-        let (client, layout) = (self.client.clone(), self.layout.clone());
-        let is_compiled = self.version.is_none();
-
-        match store_periods(&client, &layout, &tasks, is_compiled).await {
-            Err(error) if error.is(QuotaExceeded) => {}
-            stored => return tolerate(stored, ACTION).map(drop),
+        let (client, layout, fence) = (self.client.clone(), self.layout.clone(), self.fence());
+        let mut declared = self.version.periods_beside(others);
+        loop {
+            match store_periods(&client, &layout, &fence, &declared).await {
+                Ok(before) if before.exceeds(&declared) => {}
+                Err(error) if error.is(QuotaExceeded) => break,
+                stored => return tolerate(stored, ACTION).map(drop),
+            }
+            // The longer period may be that of a version that has just started.
+            let latest = self.version.periods_beside(&self.others().await?);
+            if latest.tasks == declared.tasks {
+                return Ok(());
+            }
+            declared = latest;
         }
         tokio::spawn(async move {
-            let store = || store_periods(&client, &layout, &tasks, is_compiled);
+            let store = || store_periods(&client, &layout, &fence, &declared);
             drop(tolerate(retry_until_room(ACTION, store).await, ACTION));
         });
         Ok(())
     }
 }
 
+/// Returns the record as it was before.
 async fn store_periods(
     client: &Client,
     layout: &Layout,
-    tasks: &[(String, Periods)],
-    is_compiled: bool,
-) -> Result<(), Error> {
+    fence: &Fence,
+    declared: &DeclaredPeriods,
+) -> Result<TaskPeriods, Error> {
     let path = layout.retention();
-    let declare = |stored: &TaskPeriods| stored.declaring(tasks, is_compiled);
-    retry_on_disconnect(client, || update_shared(client, layout, &path, declare)).await
+    let declare = |stored: &TaskPeriods| stored.declaring(declared);
+    retry_on_disconnect(client, || update_shared(client, layout, fence, &path, declare)).await
 }
 
 /// Fails if a running App that is unrelated to `version` declares one of its schedules' names.
@@ -307,7 +325,7 @@ async fn next_change(watch: &mut Watch, member: &str) -> bool {
 /// Logs a rejection as `cannot {action}`, because a full queue must not stop its workers.
 fn tolerate<T>(outcome: Result<T, Error>, action: &str) -> Result<Option<T>, Error> {
     match outcome {
-        Err(error) if classify(&error) == ErrorClass::Rejected => {
+        Err(error) if classify(&error) == ErrorClass::Rejected && !is_fenced(&error) => {
             tracing::warn!(%error, "cannot {action}");
             Ok(None)
         }

@@ -20,7 +20,9 @@ use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::handles::schedules::declared::DeclaredRecords;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::retention::periods::Periods;
+use crate::tasks::operations::retention::task_periods::DeclaredPeriods;
 use crate::tasks::operations::shared_record::decode_shared;
+use crate::tasks::record::is_default;
 use crate::tasks::runner::AppHost;
 
 /// The tasks, schedules and retention that a version declares.
@@ -34,6 +36,17 @@ pub(super) struct Manifest {
     pub(super) schedules: BTreeSet<String>,
     #[serde(flatten)]
     pub(super) periods: Periods,
+    /// Whether the App is in C, C++ or Rust, and therefore declares only its retention.
+    #[serde(skip_serializing_if = "is_default")]
+    compiled: bool,
+}
+
+impl Manifest {
+    /// Returns `true` for a compiled App with the default periods. Such an App often only runs a
+    /// task that Python or Node defines, so it has no effect on the Apps in those languages.
+    fn yields(&self) -> bool {
+        self.compiled && self.periods == Periods::of_default_app()
+    }
 }
 
 /// A version that is stored under the root.
@@ -56,11 +69,13 @@ pub(super) struct Version {
 
 impl Version {
     pub(super) fn new(layout: &Layout, app: &AppHost, schedules: &DeclaredRecords) -> Version {
+        let compiled = app.schedules.is_none();
         let manifest = Manifest {
             tasks: app.tasks.iter().cloned().collect(),
-            renamed: app.aliases.clone(),
+            renamed: if compiled { BTreeMap::new() } else { app.aliases.clone() },
             schedules: schedules.keys().cloned().collect(),
             periods: app.periods(),
+            compiled,
         };
         let mut hasher = Sha256::new_with_prefix(encode(&manifest, b""));
         for record in schedules.values() {
@@ -78,6 +93,42 @@ impl Version {
     /// Returns `true` if the two share a task, and are therefore taken to be versions of one App.
     pub(super) fn is_related_to(&self, other: &StoredVersion) -> bool {
         !self.manifest.tasks.is_disjoint(&other.manifest.tasks)
+            && (self.manifest.compiled || !other.manifest.yields())
+    }
+
+    /// Returns `true` if both versions are compiled, or neither. Otherwise, they have only their
+    /// retention in common, and the declarations of one do not replace those of the other.
+    pub(super) fn is_like(&self, other: &StoredVersion) -> bool {
+        self.manifest.compiled == other.manifest.compiled
+    }
+
+    /// Returns the retention that this version declares while the root also has `others`.
+    pub(super) fn periods_beside(&self, others: &[StoredVersion]) -> DeclaredPeriods {
+        let own = &self.manifest;
+        // A deletion cannot be undone, so a shorter period waits until the other versions have
+        // ended.
+        let longest = |task: &String| {
+            let sharing = others.iter().filter(|other| {
+                other.has_workers
+                    && other.manifest.tasks.contains(task)
+                    && self.is_related_to(other)
+            });
+            sharing.fold(own.periods, |periods, other| periods.longer(other.manifest.periods))
+        };
+
+        let (ended, remaining): (Vec<_>, Vec<_>) = others.iter().partition(|other| {
+            !other.has_workers && self.is_related_to(other) && self.is_like(other)
+        });
+        let remaining = Vec::from_iter(remaining.iter().map(|other| &other.manifest).chain([own]));
+        let is_removed = |task: &&String| !remaining.iter().any(|it| it.tasks.contains(*task));
+        let former_tasks = ended.iter().flat_map(|other| &other.manifest.tasks);
+        DeclaredPeriods {
+            tasks: own.tasks.iter().map(|task| (task.clone(), longest(task))).collect(),
+            is_compiled: own.compiled,
+            yields: own.yields(),
+            removed: former_tasks.filter(is_removed).cloned().collect(),
+            fallbacks: remaining.iter().map(|manifest| manifest.periods).collect(),
+        }
     }
 
     /// Adds a worker to this version, and retries after a disconnect. Returns the worker's znode,
@@ -176,10 +227,11 @@ mod tests {
             renamed: [("old".into(), "new".into())].into(),
             schedules: ["nightly".into()].into(),
             periods: Periods::default(),
+            compiled: true,
         };
         let json = r#"{
             "tasks":["new","old"],"renamed":{"old":"new"},"schedules":["nightly"],
-            "keep_results_ms":null,"keep_dead_ms":null
+            "keep_results_ms":null,"keep_dead_ms":null,"compiled":true
         }"#;
         assert_stored(&manifest, json);
     }

@@ -93,6 +93,50 @@ async fn schedules_return_after_the_servers_have_lost_them() {
 }
 
 #[tokio::test]
+async fn worker_declares_nothing_after_its_version_has_been_deleted() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let versions = format!("{root}/versions");
+    let app = AppHost::new(&root).tasks(["report"]).schedules([hourly("daily", "report")]);
+    let mut watch =
+        client.add_watch(&root, AddWatchMode::PersistentRecursive).await.expect("watch");
+
+    // The start stands still from the worker's joining until its version has been deleted.
+    let mut starting = app.worker().start(&client);
+    let is_member = |path: &str| path.starts_with(&versions) && path.contains("/m-");
+    tokio::select! {
+        biased;
+        () = async { while !is_member(&watch.next().await.expect("an event").path) {} } => {}
+        started = &mut starting => panic!("{started:?}"),
+    }
+    delete_tree(&client, &versions).await.expect("delete the versions");
+    let _worker = starting.await.expect("start a worker");
+
+    let created = async |path: String| {
+        client.exists(&path).await.expect("read the stat").expect("the znode exists").czxid
+    };
+    let joined = created(versions).await;
+    assert!(joined < created(format!("{root}/schedules/daily")).await);
+    assert!(joined < created(format!("{root}/retention")).await);
+}
+
+#[tokio::test]
+async fn removed_task_keeps_its_own_retention_only_if_that_is_longer() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("app"), fixture.client().await);
+    for (task, period) in [("audit", 9 * HOUR), ("ping", HOUR), ("mail", 2 * HOUR)] {
+        let app = AppHost::new(&root).tasks(["report", task]).keep_results(Some(period));
+        let client = fixture.client().await;
+        app.worker().start(&client).await.expect("start a worker").stop().await.expect("stop");
+        client.close().await.expect("close the client");
+    }
+
+    let (record, _) = client.get(&format!("{root}/retention")).await.expect("read the record");
+    let has_entry = |task| String::from_utf8_lossy(&record).contains(task);
+    assert_eq!(["audit", "ping", "mail"].map(has_entry), [true, false, true]);
+}
+
+#[tokio::test]
 async fn second_app_cannot_take_the_schedule_of_a_running_one() {
     let fixture = Fixture::start();
     let (root, client) = (fixture.root("app"), fixture.client().await);

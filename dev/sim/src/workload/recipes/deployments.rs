@@ -81,17 +81,11 @@ async fn work(user: &User, version: usize, until: impl Future) -> Result<(), Err
 }
 
 /// Deletes the schedules and the versions at once, like a restore from before the first deployment.
-///
-/// A real restore also ends the sessions whose znodes it discards, which stops the declarations
-/// that they have in flight. No client can do that, so this only acts while one version is stored.
 async fn lose_declarations(client: &Client) -> Result<(), Error> {
     let mut paths = vec![format!("{ROOT}/schedules"), format!("{ROOT}/versions")];
     let mut next = 0;
     while let Some(path) = paths.get(next).cloned() {
         let (names, _) = client.get_children(&path).await?;
-        if path.ends_with("/versions") && names.len() > 1 {
-            return Ok(());
-        }
         paths.extend(names.iter().map(|name| format!("{path}/{name}")));
         next += 1;
     }

@@ -54,6 +54,11 @@ impl Periods {
         }
     }
 
+    /// Returns `true` if neither of these periods is longer than its counterpart in `other`.
+    pub(crate) fn is_within(self, other: Periods) -> bool {
+        self.longer(other) == other
+    }
+
     pub(crate) fn of(self, kind: RecordKind) -> Option<Duration> {
         let period = match kind {
             RecordKind::Done => self.keep_results_ms,

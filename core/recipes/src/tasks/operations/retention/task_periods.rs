@@ -2,7 +2,7 @@
 //!
 //! A worker stores its App's periods before it runs a job, and the leading master applies them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::try_join;
@@ -36,28 +36,51 @@ struct Entry {
     unknown: UnknownFields,
 }
 
+/// The changes that one version of an App makes to [`TaskPeriods`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct DeclaredPeriods {
+    pub(crate) tasks: BTreeMap<String, Periods>,
+    pub(crate) is_compiled: bool,
+    /// Whether the App leaves the entries of Apps in Python and Node alone.
+    pub(crate) yields: bool,
+    /// The tasks that only ended versions of the App had.
+    pub(crate) removed: BTreeSet<String>,
+    /// The periods of each version under the root, any of whose workers can become the master.
+    pub(crate) fallbacks: Vec<Periods>,
+}
+
 impl TaskPeriods {
     pub(crate) async fn read(client: &Client, layout: &Layout) -> Result<TaskPeriods, Error> {
         let found = none_if_missing(client.get(&layout.retention()).await)?;
         Ok(found.map(|(data, _)| decode_shared(&data)).unwrap_or_default())
     }
 
-    /// Returns the record after an App has declared the periods of its `tasks`.
+    /// Returns the record after an App has declared its periods.
     ///
-    /// A compiled App often only runs a task that Python or Node defines. If it has the default
-    /// periods, it therefore leaves the entries of such Apps alone.
-    pub(crate) fn declaring(&self, tasks: &[(String, Periods)], is_compiled: bool) -> Self {
-        let mut declared = self.clone();
-        for (task, periods) in tasks {
-            let yields = is_compiled && *periods == Periods::of_default_app();
-            if yields && self.tasks.get(task).is_some_and(|entry| !entry.compiled) {
+    /// The jobs of a removed task outlast it. Its entry therefore stays if a master would otherwise
+    /// delete them sooner.
+    pub(crate) fn declaring(&self, declared: &DeclaredPeriods) -> Self {
+        let mut changed = self.clone();
+        for (task, periods) in &declared.tasks {
+            if declared.yields && self.tasks.get(task).is_some_and(|entry| !entry.compiled) {
                 continue;
             }
-            let entry = declared.tasks.entry(task.clone()).or_default();
+            let entry = changed.tasks.entry(task.clone()).or_default();
             entry.periods = *periods;
-            entry.compiled = is_compiled;
+            entry.compiled = declared.is_compiled;
         }
-        declared
+        changed.tasks.retain(|task, entry| {
+            let is_covered = |fallback: &Periods| entry.periods.is_within(*fallback);
+            !(declared.removed.contains(task) && declared.fallbacks.iter().all(is_covered))
+        });
+        changed
+    }
+
+    /// Returns `true` if one of the `declared` periods is shorter than its task's entry.
+    pub(crate) fn exceeds(&self, declared: &DeclaredPeriods) -> bool {
+        declared.tasks.iter().any(|(task, periods)| {
+            self.tasks.get(task).is_some_and(|entry| !entry.periods.is_within(*periods))
+        })
     }
 
     /// Returns the ages of one kind of record, for a master whose own periods are `fallback`.
@@ -128,6 +151,11 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3_600);
 
+    fn declared(tasks: &[&str], periods: Periods, is_compiled: bool) -> DeclaredPeriods {
+        let tasks = tasks.iter().map(|task| ((*task).to_owned(), periods)).collect();
+        DeclaredPeriods { tasks, is_compiled, ..DeclaredPeriods::default() }
+    }
+
     #[test]
     fn task_periods_keep_their_stored_form() {
         let json = r#"{
@@ -136,17 +164,17 @@ mod tests {
         }"#;
         let stored: TaskPeriods = read(json);
         let periods = Periods::new(Some(Duration::from_millis(1)), None);
-        assert_stored(&stored.declaring(&[("mail".into(), periods)], true), json);
+        assert_stored(&stored.declaring(&declared(&["mail"], periods, true)), json);
     }
 
     #[test]
     fn compiled_app_with_default_periods_replaces_only_entries_of_compiled_apps() {
-        let tasks = |periods| ["python", "rust"].map(|name| (name.to_owned(), periods));
         let hourly = Periods::new(Some(HOUR), Some(HOUR));
+        let default = declared(&["python", "rust"], Periods::of_default_app(), true);
         let stored = TaskPeriods::default()
-            .declaring(&tasks(hourly)[..1], false)
-            .declaring(&tasks(hourly)[1..], true)
-            .declaring(&tasks(Periods::of_default_app()), true);
+            .declaring(&declared(&["python"], hourly, false))
+            .declaring(&declared(&["rust"], hourly, true))
+            .declaring(&DeclaredPeriods { yields: true, ..default });
         let ages = stored.ages(RecordKind::Dead, hourly);
         assert_eq!((ages.of("python"), ages.of("rust")), (Some(HOUR), None));
         assert_eq!((ages.shortest(), ages.longest()), (Some(HOUR), None));
