@@ -11,8 +11,10 @@ import {
   button,
   checkAndCapture,
   consoleUrl,
+  logIn,
   page,
   pinfold,
+  startServer,
   submitLogin,
   waitForOutput,
   waitForText,
@@ -23,8 +25,25 @@ const README = readFileSync(new URL("README.md", ROOT), "utf8");
 const BUILT = dirname(process.env.PINFOLD_PROGRAM);
 
 export function emptyServerTests() {
+  test("a server without an administrator shows the command that creates one", async (t) => {
+    const { child, url, hosts } = await startServer("new", []);
+    t.after(() => child.kill());
+    await page.goto(`${url}#tree/zookeeper`);
+    await waitForText("This server has no administrator");
+    await checkAndCapture("no-administrator");
+    const command = await page.innerText("pre");
+    assert.ok(readFileSync(new URL("docs/servers/console.md", ROOT), "utf8").includes(command));
+    pinfold(...command.split(" ").slice(1), "--hosts", hosts);
+    await submitLogin("admin:PASSWORD");
+    await page.getByRole("heading", { name: "/zookeeper" }).waitFor();
+    await button("Log out").click();
+    await waitForText("An administrator can read and change");
+    assert.doesNotMatch(await page.innerText("main"), /pinfold acl|quota/);
+  });
+
   test("the console suggests a first step, and then shows its result", async (t) => {
     await page.goto(consoleUrl);
+    await logIn();
     await waitForText("pinfold create /greeting hello");
     await checkAndCapture("empty");
     pinfold("create", "/greeting", "hello");
@@ -40,7 +59,6 @@ export function readmeTests() {
   let cwd;
   let worker;
   let address;
-  let login;
 
   /** Returns the arguments with which `sh` runs `command` after `. target/activate`. */
   const activated = (command) => ["-c", `. "$0" && ${command}`, join(BUILT, "../activate")];
@@ -60,7 +78,7 @@ export function readmeTests() {
     worker = spawn("sh", work, { cwd, env, stdio: ["ignore", "ignore", "pipe"] });
     const log = await waitForOutput(worker, worker.stderr, /^(.*) ready /s);
     [, env.PINFOLD_HOSTS] = /serving on ([\d.:]+)/.exec(log);
-    [, address, login] = /open the console at (\S+) and log in with (\S+)/.exec(log);
+    [, address] = /open the console at (\S+)/.exec(log);
   });
 
   after(async () => {
@@ -79,8 +97,6 @@ export function readmeTests() {
     run(fromReadme("python -c 'import shop; shop.read_order.submit()'"));
     await page.goto(address);
     const retry = page.getByRole("button", { name: /^Retry .* with FileNotFoundError/ });
-    assert.ok(await retry.isDisabled());
-    await submitLogin(login);
     await page.getByRole("button", { name: /^Retry .* with File/, disabled: false }).waitFor();
     await checkAndCapture("readme");
     run(fromReadme("echo tea > order.txt"));
@@ -91,9 +107,21 @@ export function readmeTests() {
     await page.getByLabel("1 done of read_order", { exact: true }).waitFor();
   });
 
+  test("the password leaves the address, and lasts through a reload until the logout", async () => {
+    await page.goto("about:blank");
+    await page.goto(address.replace("#?", "#board/shop?tab=workers&"));
+    await page.getByRole("region", { name: "Workers" }).waitFor();
+    assert.equal(new URL(page.url()).hash, "#board/shop?tab=workers");
+    await page.reload();
+    await page.getByRole("region", { name: "Workers" }).waitFor();
+    await button("Log out").click();
+    await page.reload();
+    await button("Log in").waitFor();
+  });
+
   test("a job is cancelled in the console", async () => {
     const job = run("pinfold queue submit /shop x --delay 1h").trim();
-    await page.goto(`${address}#board/shop?job=${job}`);
+    await page.goto(address.replace("#?", `#board/shop?job=${job}&`));
     await page.getByRole("heading", { name: job }).waitFor();
     await page.getByRole("button", { name: /^Cancel/ }).click();
     await button("Confirm").click();

@@ -58,22 +58,31 @@ export const waitForOutput = (child, stream, pattern) =>
     child.on("exit", (status) => reject(new Error(`exit status ${status}: ${text}`)));
   });
 
-export async function start() {
-  const digest = createHash("sha1").update(ADMIN).digest("base64");
-  const settings = [
-    "-Dadmin.enableServer=true",
-    "-Dadmin.serverPort=0",
-    "-Dpinfold.consoleTeamLogin=true",
-    `-DDigestAuthenticationProvider.superDigest=admin:${digest}`,
-  ];
-  const args = ["serve", "--listen", "127.0.0.1:0", "--data-dir", `${pictures}/data`, ...settings];
-  const server = startPinfold(args, ["ignore", "pipe", "pipe"]);
-  const [admin, hosts] = await Promise.all([
-    waitForOutput(server, server.stderr, /Admin HTTP server listening on ([\d.:]+)\//),
-    waitForOutput(server, server.stdout, /serving on (\S+)\s/),
+/** Returns the setting that makes `credentials` those of the super user. */
+export function superUser(credentials) {
+  const digest = createHash("sha1").update(credentials).digest("base64");
+  return `-DDigestAuthenticationProvider.superDigest=${credentials.split(":")[0]}:${digest}`;
+}
+
+/** Starts a server with its own data, and returns its process, its console's URL and its hosts. */
+export async function startServer(name, settings) {
+  const place = ["--listen", "127.0.0.1:0", "--data-dir", `${pictures}/${name}`];
+  const admin = ["-Dadmin.enableServer=true", "-Dadmin.serverPort=0"];
+  const child = startPinfold(
+    ["serve", ...place, ...admin, ...settings],
+    ["ignore", "pipe", "pipe"],
+  );
+  const [address, hosts] = await Promise.all([
+    waitForOutput(child, child.stderr, /Admin HTTP server listening on ([\d.:]+)\//),
+    waitForOutput(child, child.stdout, /serving on (\S+)\s/),
   ]);
-  consoleUrl = `http://${admin}/console`;
-  env.PINFOLD_HOSTS = hosts;
+  return { child, url: `http://${address}/console`, hosts };
+}
+
+export async function start() {
+  const server = await startServer("data", ["-Dpinfold.consoleTeamLogin=true", superUser(ADMIN)]);
+  consoleUrl = server.url;
+  env.PINFOLD_HOSTS = server.hosts;
   const flags = ["--disable-gpu", "--disable-background-networking", "--disable-component-update"];
   browser = await chromium.launch({ executablePath: browserPath, args: flags });
   page = await browser.newPage({ viewport: WIDE });
@@ -94,6 +103,10 @@ export async function stop() {
 
 export const open = (fragment) => page.goto(`${consoleUrl}#${fragment}`);
 
+/** Calls the console's API as the super user. */
+export const fetchApi = (route) =>
+  fetch(`${consoleUrl}/api/${route}`, { headers: { Authorization: `digest ${ADMIN}` } });
+
 export const waitForText = (text) => page.getByText(text).first().waitFor();
 
 export const button = (name) => page.getByRole("button", { name, exact: true });
@@ -103,7 +116,7 @@ export async function submitLogin(credentials) {
   await button("Log in").click();
 }
 
-/** Reloads the page, which logs out, and then logs in as the super user. */
+/** Reloads the page, which forgets an entered password, and then logs in as the super user. */
 export async function logIn() {
   await page.reload();
   await submitLogin(ADMIN);

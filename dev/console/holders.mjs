@@ -11,6 +11,7 @@ import {
   button,
   checkAndCapture,
   HOSTILE,
+  logIn,
   open,
   page,
   serverAddress,
@@ -38,7 +39,8 @@ export function holderTests() {
     const stdio = ["pipe", "pipe", "inherit"];
     clients = spawn(python, [program, serverAddress(), HOSTILE], { stdio });
     await waitForOutput(clients, clients.stdout, /(ready)/);
-    await page.reload();
+    await open("holders");
+    await logIn();
   });
   after(async () => {
     clients.stdin.end();
@@ -52,7 +54,6 @@ export function holderTests() {
     await row("/regions").getByText("Settled").waitFor();
     const paths = await page.locator("summary .name").allInnerTexts();
     assert.deepEqual(paths.slice(0, 3), ["/consumers", "/devices", "/billing/leader"]);
-    assert.ok(!paths.includes("/team-locks/nightly"), "the ACL denies reading it");
     await checkAndCapture("holders");
 
     await row("/pool").getByText("/pool").click();
@@ -117,7 +118,7 @@ export function holderTests() {
 
   test("a team sees its own lock, but no address", async () => {
     await open("holders/team-locks/nightly");
-    await waitForText("No path matches.");
+    await button("Log out").click();
     await submitLogin("locks:four");
     await page.getByLabel("Clients of /team-locks/nightly").getByText("Holds").waitFor();
     assert.doesNotMatch(await page.innerText("main"), /127\.0\.0\.1/);

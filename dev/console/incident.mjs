@@ -10,6 +10,7 @@ import {
   button,
   checkAndCapture,
   consoleUrl,
+  fetchApi,
   importTree,
   logIn,
   open,
@@ -84,7 +85,7 @@ function storedJob([state, name, error], number) {
   return [`/tasks/${id(number)}`, record({ ...task, ...delay, ...backoff }, text)];
 }
 
-const api = async (route) => (await fetch(`${consoleUrl}/api/${route}&path=/incident`)).json();
+const api = async (route) => (await fetchApi(`${route}&path=/incident`)).json();
 const countDone = () => JSON.parse(pinfold("stat", "--json", "/incident/results")).num_children;
 const counted = (value, state, scope) =>
   page.getByLabel(`${count(value)} ${state} of ${scope}`, { exact: true });
@@ -137,9 +138,9 @@ export function incidentTests() {
   });
 
   test("the console opens on the failing task and its errors", async (context) => {
-    await page.goto("about:blank");
+    await page.goto(consoleUrl);
     await timePage(context, "overview", async () => {
-      await page.goto(consoleUrl);
+      await logIn();
       await region("Tasks").waitFor();
       await waitUntilCounted();
     });
@@ -156,7 +157,6 @@ export function incidentTests() {
     const tasks = await region("Tasks").locator(".name").allInnerTexts();
     assert.deepEqual([tasks[0], tasks.length], ["webhook", 30]);
     await counted(delayed, "retrying", "webhook with ConnectionError").waitFor();
-    assert.ok(await region("Tasks").getByLabel("Pause task webhook").isDisabled());
     await timePage(context, "jobs with one error", async () => {
       await counted(gone, "failed", "webhook with HTTPError").click();
       await region("Jobs").waitFor();

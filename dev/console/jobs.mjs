@@ -5,7 +5,7 @@ import { before, test } from "node:test";
 import {
   button,
   checkAndCapture,
-  consoleUrl,
+  fetchApi,
   HOSTILE,
   importTree,
   logIn,
@@ -85,6 +85,7 @@ export function jobTests() {
 
   test("queues are discovered, with counts, failures and labelled charts", async () => {
     await open("board");
+    await logIn();
     await page.getByLabel(`${count(DONE)} done in /large`).waitFor();
     await page.getByLabel(`${count(WAITING)} waiting in /large`).waitFor();
     await page.getByLabel("1 failed in /shop").waitFor();
@@ -118,7 +119,6 @@ export function jobTests() {
     await button("Search").click();
     assert.equal(await region("Traceback").innerText(), TRACE);
     assert.equal(await region("Metadata").locator("dd").innerText(), HOSTILE);
-    assert.ok(await button(`Retry ${id(DONE)}`).isDisabled(), "actions need a login");
     await checkAndCapture("job-failed");
     await open(`board/large?job=${id(TOTAL + 5)}`);
     await waitForText("does not exist");
@@ -129,7 +129,7 @@ export function jobTests() {
     const routes = ["queues?", "queue?", `task?id=${id(TOTAL - 1)}`, "overview?", "jobs?"];
     for (const route of [...routes, ...lists.map((list) => `jobs?state=${list}`)]) {
       const began = performance.now();
-      const reply = await fetch(`${consoleUrl}/api/${route}&path=/large`);
+      const reply = await fetchApi(`${route}&path=/large`);
       const { byteLength } = await reply.arrayBuffer();
       context.diagnostic(`${route}: ${byteLength} B, ${Math.round(performance.now() - began)} ms`);
       assert.equal(reply.status, 200);
@@ -160,7 +160,7 @@ export function jobTests() {
     ];
     const find = async ([scope, search]) => {
       const query = new URLSearchParams({ path: "/searched", in: scope, search });
-      const { ids } = await (await fetch(`${consoleUrl}/api/job-ids?${query}`)).json();
+      const { ids } = await (await fetchApi(`job-ids?${query}`)).json();
       return [scope, search, ids];
     };
     assert.deepEqual(await Promise.all(searches.map(find)), searches);

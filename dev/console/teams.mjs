@@ -1,8 +1,8 @@
-// Tests of the console as teams see it from another machine.
+// Tests of the console as teams see it.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { after, before, test } from "node:test";
+import { before, test } from "node:test";
 import {
   button,
   checkAndCapture,
@@ -35,7 +35,7 @@ const queueAs = (team, acl, ...args) =>
 async function logInAs(credentials, fragment) {
   await open(fragment);
   await page.reload();
-  await waitForText("Log in to see this page");
+  await page.getByRole("heading", { name: "Log in" }).waitFor();
   await submitLogin(credentials);
   await button("Log out").waitFor();
 }
@@ -46,15 +46,13 @@ const pauseButton = (isDisabled) =>
 export function teamTests() {
   let failed;
 
-  before(async () => {
+  before(() => {
     const readers = [grant(VIEWER, "r")];
     failed = queueAs(MAIL, readers, "submit", "/team-mail", JSON.stringify({ args: [HOSTILE] }));
     queueAs(MAIL, readers, "cancel", "/team-mail", failed, "--reason", `reason ${HOSTILE}`);
     queueAs(SEARCH, [], "submit", "/team-search", "classified");
     queueAs(SEARCH, [grant(MAIL, "r")], "submit", "/team-shared", "shared");
-    await page.setExtraHTTPHeaders({ "X-Forwarded-For": "192.0.2.1" });
   });
-  after(() => page.setExtraHTTPHeaders({}));
 
   test("a read-only user sees its team's jobs as text, and nothing else", async () => {
     await logInAs(VIEWER, "board");

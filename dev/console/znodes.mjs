@@ -30,7 +30,7 @@ export function znodeTests() {
 
   test("data is shown as text, exact JSON and hex, with markup escaped", async () => {
     await open("tree/app");
-    await page.reload();
+    await logIn();
     await waitForText(DATA);
     await page.getByRole("radio", { name: "JSON" }).check();
     await waitForText('"colour": "red",');
@@ -40,7 +40,6 @@ export function znodeTests() {
     await page.getByRole("link", { name: HOSTILE }).click();
     await page.getByRole("heading", { name: `/app/${HOSTILE}` }).waitFor();
     assert.equal(await page.locator("img").count(), 0);
-    assert.equal(await page.getByText("Edit", { exact: true }).count(), 0, "editing needs a login");
   });
 
   test("the tree supports keyboard navigation and paginates long child lists", async () => {
@@ -52,13 +51,14 @@ export function znodeTests() {
     await waitForText("n1599");
   });
 
-  test("a wrong password is rejected, with a link to the set-up", async () => {
-    await open("sessions");
+  test("a wrong password is rejected, and the page says who can log in", async () => {
+    await open("tree/app");
+    await button("Log out").click();
     await submitLogin("admin:wrong");
     await page.getByRole("alert").getByText("The password is wrong").waitFor();
     assert.equal(await button("Log out").count(), 0);
-    await page.getByRole("link", { name: "Who can log in?" }).click();
-    await waitForText("superDigest=admin:HASH");
+    await waitForText("An administrator can read and change");
+    assert.doesNotMatch(await page.innerText("main"), /colour/);
     await checkAndCapture("login");
   });
 
@@ -89,6 +89,7 @@ export function znodeTests() {
 
   test("sessions, servers and charts are shown", async () => {
     await open("sessions");
+    await logIn();
     await page.getByRole("cell", { name: "127.0.0.1" }).first().waitFor();
     assert.doesNotMatch(await page.innerText("tbody"), /[A-Z]{4}|\d{4} ms/);
     await checkAndCapture("sessions");

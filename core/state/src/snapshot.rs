@@ -9,7 +9,7 @@ use std::vec::IntoIter;
 
 use arcstr::ArcStr;
 use bytes::{BufMut, Bytes, BytesMut};
-use pinfold_proto::Configuration;
+use pinfold_proto::{Acl, Configuration};
 use restoration::Restoration;
 pub use restoration::{BlockReader, Part};
 
@@ -117,6 +117,11 @@ impl Snapshot {
     /// Returns the zxid of the last entry included in the snapshot.
     pub fn last_zxid(&self) -> i64 {
         self.last_zxid
+    }
+
+    /// Returns the path and the ACL of each znode, in arbitrary order.
+    pub fn acls(&self) -> impl Iterator<Item = (&str, &[Acl])> {
+        self.nodes().map(|(path, node)| (path.as_str(), node.acl.as_slice()))
     }
 
     /// Returns the sessions that were open when the snapshot was taken.

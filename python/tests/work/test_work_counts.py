@@ -29,6 +29,7 @@ def server(tmp_path: Path, reserve_port: Callable[[], int]) -> Iterator[tuple[st
         "-Dadmin.enableServer=true",
         "-Dadmin.serverAddress=127.0.0.1",
         f"-Dadmin.serverPort={console}",
+        "-DDigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
         "-DmetricsProvider.className=org.apache.zookeeper.metrics.prometheus."
         "PrometheusMetricsProvider",
         "-DmetricsProvider.httpHost=127.0.0.1",
@@ -44,6 +45,7 @@ def server(tmp_path: Path, reserve_port: Callable[[], int]) -> Iterator[tuple[st
 
 def fetch(port: int, path: str) -> str:
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    opener.addheaders = [("Authorization", "digest super:test")]
     with opener.open(f"http://127.0.0.1:{port}{path}") as response:
         return response.read().decode()
 

@@ -29,7 +29,7 @@ def pause_in_console(address: str, login: str | None) -> int:
 
 
 def test_each_dev_server_has_a_console_with_its_own_password(tmp_path: Path) -> None:
-    line = r"console at http://(127\.0\.0\.1:\d+)/console and log in with (admin:\w{32})"
+    line = r"console at http://(127\.0\.0\.1:\d+)/console#\?login=(admin:\w{32})"
     with (
         supervise(tmp_path, "127.0.0.1:0", "-p1", "--dev") as first,
         supervise(tmp_path, "127.0.0.1:0", "-p1", "--dev") as second,

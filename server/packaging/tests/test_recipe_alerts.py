@@ -94,9 +94,12 @@ def check_exposition() -> None:
 
 
 def check_console() -> None:
-    """Checks that the console lists the vacant election first. It trusts only a local caller."""
+    """Checks that the console lists the vacant election first. It only listens on loopback."""
+    acl = "auth::cdrwa,world:anyone:cdrw"
+    run("pinfold", "acl", "/", acl, "--auth", "digest:admin:secret", "--hosts", "zoo1:2181")
     program = (
         "import urllib.request as web; opener = web.build_opener(web.ProxyHandler({})); "
+        "opener.addheaders = [('Authorization', 'digest admin:secret')]; "
         "print(opener.open('http://127.0.0.1:8080/console/api/holders').read().decode())"
     )
     listing = json.loads(run("nsenter", "--net=/run/netns/zoo1", sys.executable, "-c", program))

@@ -1,9 +1,9 @@
 //! Authorization of HTTP requests.
 //!
 //! An address says little about a caller, because a reverse proxy on the same machine makes every
-//! caller look local. Access to the whole data set therefore always needs the credentials of an
-//! administrator. As in ZooKeeper, a caller that looks local may run the other commands without
-//! credentials, unless `pinfold.adminTrustsLocalCallers` is `false`.
+//! caller look local. The console, `snapshot` and `restore` therefore always need credentials. As
+//! in ZooKeeper, a caller that looks local may run the other commands without credentials, unless
+//! `pinfold.adminTrustsLocalCallers` is `false`.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -56,8 +56,8 @@ pub(super) enum Access {
     /// Access to commands that reveal clients, znodes or settings, or that reset statistics. It is
     /// granted to administrators and to trusted local callers.
     Operator,
-    /// Access to the entire data set. It is only granted to administrators: the super user, and the
-    /// identities to which the ACL of the root znode grants all permissions by name.
+    /// Access to the data, as far as its ACLs allow. It is only granted to administrators: the
+    /// super user, and the identities to which the root's ACL grants all permissions by name.
     Full,
 }
 
@@ -169,19 +169,17 @@ impl Caller {
         };
         let named: Vec<Acl> = root_acl.iter().filter(names_caller).cloned().collect();
         // `acl::allows` treats an empty ACL as open.
-        let is_granted = |bit: i32| !named.is_empty() && acl::allows(&named, bit, ids);
-        let all = [Perms::READ, Perms::WRITE, Perms::CREATE, Perms::DELETE, Perms::ADMIN];
-        is_super(ids) || all.into_iter().all(is_granted)
+        is_super(ids) || (!named.is_empty() && grants_all(&named, ids))
     }
 
     /// Returns the identities to use for znode ACL checks.
     ///
-    /// They include the IP address only if the caller is an administrator. Otherwise, a local proxy
-    /// would open every znode whose ACL names the loopback address.
+    /// They include the IP address only for an administrator that connects directly from another
+    /// machine. Otherwise, a proxy would open every znode whose ACL names the proxy's address.
     pub(super) fn identities(&self, shared: &Shared) -> Vec<Id> {
         let mut ids = self.authenticate(shared).unwrap_or_default();
         ids.retain(|id| id.scheme != "ip");
-        if self.authorize_administrator(shared).is_ok() {
+        if self.origin == RequestOrigin::Remote && self.authorize_administrator(shared).is_ok() {
             ids.insert(0, self.address_id());
         }
         ids
@@ -226,6 +224,24 @@ impl Caller {
     }
 }
 
+/// Returns `false` if no super user is configured and the ACL of `/` names no identity, as on a new
+/// server.
+pub(super) fn has_administrator(shared: &Shared) -> bool {
+    let config = &shared.config;
+    let has_super_user = config.authentication.super_digest.is_some()
+        || config.tls.super_user.is_some()
+        || !config.sasl.super_users.is_empty();
+    let state = shared.state();
+    let mut entries = state.node_at("/").into_iter().flat_map(|root| root.acl.iter());
+    has_super_user || entries.any(|entry| entry.id.scheme != "world")
+}
+
+/// Returns `true` if `list` grants each of the five permissions to one of `ids`.
+pub(super) fn grants_all(list: &[Acl], ids: &[Id]) -> bool {
+    let all = [Perms::READ, Perms::WRITE, Perms::CREATE, Perms::DELETE, Perms::ADMIN];
+    all.into_iter().all(|permission| acl::allows(list, permission, ids))
+}
+
 /// Returns the identities for `USER:PASSWORD`. HTTP has no SASL exchange, so the password of a SASL
 /// user establishes that user's `sasl` identity in addition to the `digest` identity.
 fn password_ids(shared: &Shared, credentials: &str) -> Vec<Id> {
@@ -246,7 +262,7 @@ fn is_same_secret(left: &str, right: &str) -> bool {
     std::hint::black_box(difference) == 0 && left.len() == right.len()
 }
 
-fn is_super(ids: &[Id]) -> bool {
+pub(super) fn is_super(ids: &[Id]) -> bool {
     ids.iter().any(|id| id.scheme == acl::SUPER_SCHEME)
 }
 

@@ -1,7 +1,8 @@
 //! The web console, which consists of a page embedded in the binary and a JSON API.
 //!
-//! The page is static and is served without authentication. It loads its data from the API.
-//! [`permissions`] decides who may call an endpoint, and the ACLs of the znodes apply as well.
+//! The page is static and is served without authentication. It loads its data from the API, which
+//! needs a login. [`permissions`] decides who may call an endpoint, and the ACLs of the znodes
+//! apply as well.
 
 mod history;
 mod holders;
@@ -25,7 +26,7 @@ use queues::{QueueQuery, actions, jobs};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use super::access::Caller;
+use super::access::{self, Caller};
 use super::body;
 use super::commands::Query;
 use super::http::{JSON, Reply, denied, reply};
@@ -167,12 +168,14 @@ const ROUTES: &[ConsoleRoute] = &[
     ConsoleRoute::write("queue-action", ConsoleEndpoint::QueueAction),
 ];
 
-/// Returns the method and path of each endpoint. The list needs no credentials.
-fn list_routes() -> Value {
+/// Returns the method and path of each endpoint, and whether the login page must explain how to
+/// create an administrator. This needs no credentials.
+fn describe_api(shared: &Shared) -> Value {
     let routes = ROUTES.iter().map(|route| {
         json!({ "method": route.method.as_str(), "path": format!("{CONSOLE}/api/{}", route.name) })
     });
-    json!({ "routes": routes.collect::<Value>() })
+    let has_administrator = access::has_administrator(shared);
+    json!({ "routes": routes.collect::<Value>(), "has_administrator": has_administrator })
 }
 
 impl Console {
@@ -237,7 +240,7 @@ impl Console {
     ) -> Reply {
         let json_reply = |status, value: Value| reply(status, JSON, value.to_string());
         if path == "/api" {
-            return json_reply(StatusCode::OK, list_routes());
+            return json_reply(StatusCode::OK, describe_api(&self.shared));
         }
         let Some(name) = path.strip_prefix("/api/") else {
             return json_reply(StatusCode::NOT_FOUND, json!({ "error": "page not found" }));
@@ -282,7 +285,7 @@ impl Console {
             ConsoleEndpoint::Sessions => Ok(queries::sessions(shared).await),
             ConsoleEndpoint::Ensemble => Ok(queries::ensemble(shared).await),
             ConsoleEndpoint::History => Ok(self.history.to_json()),
-            ConsoleEndpoint::Identity => Ok(identity::describe(shared, caller, &query, &user)),
+            ConsoleEndpoint::Identity => Ok(identity::describe(shared, &query, &user)),
             ConsoleEndpoint::Queues(read) => {
                 self.read_on_thread(move |console| read(console, &query, &user.ids)).await
             }

@@ -292,7 +292,9 @@ impl HttpConnection {
                 Err(denial) => denied(shared, caller, command.names[0], denial),
                 Ok(()) => {
                     if let Some(transfer) = Transfer::named(command.names[0]) {
-                        return transfer.respond(shared, &self.rate_limits, &query, request).await;
+                        let ids = caller.identities(shared);
+                        let rate_limits = &self.rate_limits;
+                        return transfer.respond(shared, rate_limits, ids, &query, request).await;
                     }
                     if let Some(rejection) = reject_unless_get(&request) {
                         return rejection;

@@ -2,7 +2,11 @@
 //!
 //! The snapshots use ZooKeeper's format, so Pinfold and ZooKeeper can restore each other's
 //! snapshots.
+//!
+//! Any client can name itself in the ACL of `/` while that is open, so being an administrator is
+//! not enough. The ACLs of the znodes must also allow what the command does.
 
+use std::collections::HashSet;
 use std::io::{self, Write};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -13,14 +17,17 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::header::{ALLOW, HeaderName, HeaderValue};
 use hyper::{Method, Request, StatusCode};
+use pinfold_proto::{Acl, Id, Perms};
 use pinfold_recipes::internal::discard_skipped;
-use pinfold_state::prepare_restore;
+use pinfold_state::initial::CONFIG;
 use pinfold_state::zookeeper::{snapshot_size, write_snapshot};
+use pinfold_state::{Snapshot, acl, prepare_restore};
 use pinfold_storage::MAX_RECORD_DATA;
 use pinfold_system::internal::lock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::access::{grants_all, is_super};
 use super::commands::{CommandResponse, Query};
 use super::http::{BINARY, JSON, Reply, reply};
 use super::{body, json};
@@ -58,11 +65,12 @@ impl Transfer {
         }
     }
 
-    /// Runs the command. The caller must already have checked that the client has full access.
+    /// Runs the command for an administrator with the identities `ids`.
     pub(super) async fn respond(
         self,
         shared: &Shared,
         rate_limits: &RateLimits,
+        ids: Vec<Id>,
         query: &Query,
         request: Request<Incoming>,
     ) -> Reply {
@@ -106,8 +114,8 @@ impl Transfer {
         }
         let started = Instant::now();
         let result = match self {
-            Transfer::Snapshot => snapshot(shared, query).await,
-            Transfer::Restore => restore(shared, request).await,
+            Transfer::Snapshot => snapshot(shared, ids, query).await,
+            Transfer::Restore => restore(shared, ids, request).await,
         };
         if self == Transfer::Restore {
             match result {
@@ -120,6 +128,40 @@ impl Transfer {
             *lock(last_run) = None;
             reject(status, &message)
         })
+    }
+
+    /// Checks that the ACLs in `state` allow `ids` to download or to replace all of its znodes.
+    /// This visits every znode, so it must run on a blocking thread.
+    fn check_acls(self, state: &Snapshot, ids: &[Id]) -> Result<(), HttpError> {
+        // A restore keeps the members, and their znode is read-only.
+        let is_affected = |path: &str| self == Transfer::Snapshot || path != CONFIG;
+        // Equal ACLs share one allocation.
+        let mut seen = HashSet::new();
+        let mut lists =
+            state.acls().filter(|(path, list)| is_affected(path) && seen.insert(list.as_ptr()));
+        if is_super(ids) || lists.all(|(_, list)| self.is_granted_by(list, ids)) {
+            return Ok(());
+        }
+        let refusal = match self {
+            Transfer::Snapshot => "read a znode or the password hashes in its ACL",
+            Transfer::Restore => "replace a znode, which needs all five permissions",
+        };
+        let message = format!(
+            "Not authorized: an ACL does not allow this user to {refusal}; run the command as the \
+             super user (DigestAuthenticationProvider.superDigest)"
+        );
+        Err((StatusCode::FORBIDDEN, message))
+    }
+
+    fn is_granted_by(self, list: &[Acl], ids: &[Id]) -> bool {
+        match self {
+            Transfer::Snapshot => {
+                let has_hashes = list.iter().any(|entry| entry.id.scheme == "digest");
+                acl::allows(list, Perms::READ, ids)
+                    && (!has_hashes || acl::allows(list, Perms::ADMIN, ids))
+            }
+            Transfer::Restore => grants_all(list, ids),
+        }
     }
 }
 
@@ -138,13 +180,19 @@ fn internal_error(error: impl std::fmt::Display) -> HttpError {
     (StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
 }
 
-async fn snapshot(shared: &Shared, query: &Query) -> Result<Reply, HttpError> {
+async fn snapshot(shared: &Shared, ids: Vec<Id>, query: &Query) -> Result<Reply, HttpError> {
     let image = shared.state().snapshot();
     let zxid = format!("{:#x}", image.last_zxid());
     let environment = shared.environment.clone();
-    let sized = environment.offload(move || (snapshot_size(&image), image)).await;
-    let (size, image) = sized.map_err(internal_error)?;
     let is_streamed = query.get("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
+    let measure = move || -> Result<_, HttpError> {
+        // Without streaming, the snapshot stays on the server's disk.
+        if is_streamed {
+            Transfer::Snapshot.check_acls(&image, &ids)?;
+        }
+        Ok((snapshot_size(&image), image))
+    };
+    let (size, image) = environment.offload(measure).await.map_err(internal_error)??;
     let mut reply = if is_streamed {
         let (sender, mut chunks) = mpsc::channel(4);
         tokio::spawn(async move {
@@ -180,7 +228,11 @@ impl Write for BodyWriter {
     }
 }
 
-async fn restore(shared: &Shared, request: Request<Incoming>) -> Result<Reply, HttpError> {
+async fn restore(
+    shared: &Shared,
+    ids: Vec<Id>,
+    request: Request<Incoming>,
+) -> Result<Reply, HttpError> {
     let too_large = || {
         let message = format!(
             "the snapshot exceeds the limit of {MAX_SNAPSHOT_BYTES} bytes; use `pinfold restore` \
@@ -194,10 +246,13 @@ async fn restore(shared: &Shared, request: Request<Incoming>) -> Result<Reply, H
     }?;
     let live = shared.state().snapshot();
     let wall_ms = shared.environment.wall_ms();
-    // This also validates the snapshot before it is replicated to any server's log.
-    let prepare = move || prepare_restore(&received, &live, wall_ms, discard_skipped);
-    let prepared = shared.environment.offload(prepare).await.map_err(internal_error)?;
-    let image = Bytes::from(prepared.map_err(|message| (StatusCode::BAD_REQUEST, message))?);
+    let prepare = move || {
+        Transfer::Restore.check_acls(&live, &ids)?;
+        // This also validates the snapshot before it is replicated to any server's log.
+        prepare_restore(&received, &live, wall_ms, discard_skipped)
+            .map_err(|message| (StatusCode::BAD_REQUEST, message))
+    };
+    let image = Bytes::from(shared.environment.offload(prepare).await.map_err(internal_error)??);
     if image.len() > MAX_SNAPSHOT_BYTES {
         return Err(too_large());
     }

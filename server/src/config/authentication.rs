@@ -67,8 +67,8 @@ pub struct Credentials {
     /// The names of this ensemble, which clients can check with the `ensemble` scheme
     /// (`ensembleAuthName`, comma-separated). `None`, the default, accepts any name.
     pub ensemble_names: Option<BTreeSet<String>>,
-    /// Whether a caller on the same machine may run admin commands and read through the console
-    /// without credentials (`pinfold.adminTrustsLocalCallers`). Defaults to `true`.
+    /// Whether a caller on the same machine may run admin commands and read all metrics without
+    /// credentials (`pinfold.adminTrustsLocalCallers`). Defaults to `true`.
     pub admin_trusts_local_callers: bool,
     /// Whether the admin server offers the web console (`pinfold.console`). Defaults to `true`.
     pub console: bool,

@@ -290,34 +290,43 @@ fn console_api_enforces_authentication_and_acls() {
 
     let api = |endpoint: &str| format!("/console/api/{endpoint}");
     assert_eq!(get_remotely(&address, "/console", None).status, 200, "the page contains no data");
-    for endpoint in ["znode?path=/open", "children?path=/", "sessions", "ensemble", "history"] {
-        assert_eq!(get_remotely(&address, &api(endpoint), None).status, 401, "{endpoint}");
-        assert_eq!(get(&address, &api(endpoint)).unwrap().status, 200, "{endpoint}");
-    }
-    let denied = get(&address, &api("znode?path=/hidden")).unwrap();
-    assert_eq!(denied.status, 403, "{}", denied.text());
-    let denied = get(&address, &api("znode?path=/local")).unwrap();
-    assert_eq!(denied.status, 403, "the caller could be a proxy");
-    assert!(!get(&address, &api("children?path=/&data=1")).unwrap().text().contains("dW5zZWVu"));
     let bob = [("Authorization", "digest bob:secret")];
-    let allowed = request(&address, "GET", &api("znode?path=/hidden"), &bob, b"").unwrap();
-    assert!(allowed.text().contains("dW5zZWVu"), "{}", allowed.text());
-
+    let read = |headers: &[(&str, &str)], endpoint: &str| {
+        request(&address, "GET", &api(endpoint), headers, b"").unwrap()
+    };
     let change = |headers: &[(&str, &str)], body: &str| {
         request(&address, "POST", &api("write"), headers, body.as_bytes()).unwrap().status
     };
+    let endpoints = ["znode?path=/open", "children?path=/", "sessions", "ensemble", "history"];
+    for endpoint in endpoints {
+        assert_eq!(read(&[], endpoint).status, 401, "{endpoint} needs a login on this machine too");
+        assert_eq!(read(&bob, endpoint).status, 403, "the ACL of / does not name bob");
+    }
     let delete = r#"[{"op":"delete","path":"/open","version":0}]"#;
     assert_eq!(change(&[], delete), 401, "a cross-site request must not be able to write");
     assert_eq!(change(&bob, delete), 403, "the ACL of / does not name bob");
+
+    let mut both = RawClient::connect(&server.address());
+    both.auth("digest", "eve:other");
+    both.auth("digest", "bob:secret");
     let acl = [Acl::open_unsafe(), Acl::creator_all()].concat();
     let root = SetAclRequest { path: "/".into(), acl, version: -1 };
-    client.ask::<StatResponse>(OpCode::SetAcl, &root);
+    both.ask::<StatResponse>(OpCode::SetAcl, &root);
+    for endpoint in endpoints {
+        assert_eq!(read(&bob, endpoint).status, 200, "{endpoint}");
+    }
+    let eve = [("Authorization", "digest eve:other")];
+    assert!(read(&bob, "znode?path=/hidden").text().contains("dW5zZWVu"));
+    assert_eq!(read(&eve, "znode?path=/hidden").status, 403);
+    assert!(!read(&eve, "children?path=/&data=1").text().contains("dW5zZWVu"));
+    assert_eq!(read(&bob, "znode?path=/local").status, 403, "the caller could be a proxy");
+    assert_eq!(change(&bob, r#"[{"op":"set","path":"/local","data":"","version":0}]"#), 403);
     assert_eq!(change(&bob, r#"[{"op":"delete","path":"/open","version":7}]"#), 409);
     assert_eq!(change(&bob, r#"[{"op":"delete","path":"open","version":7}]"#), 400);
     assert_eq!(change(&bob, delete), 200);
     assert_eq!(client.exists("/open", false), ErrorCode::NoNode);
     assert_eq!(request(&address, "GET", &api("write"), &bob, b"").unwrap().status, 405);
     let audited = std::fs::read_to_string(&file).unwrap();
-    let written = "user=127.0.0.1,bob\tip=127.0.0.1\toperation=delete\tznode=/open\tresult=success";
+    let written = "user=bob\tip=127.0.0.1\toperation=delete\tznode=/open\tresult=success";
     assert!(audited.contains(written), "{audited}");
 }

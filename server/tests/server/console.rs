@@ -4,12 +4,16 @@ mod jobs;
 
 use std::time::{Duration, Instant};
 
-use pinfold_client::{Acl, Client, Options};
+use pinfold_client::{Acl, Client, Id, Options, Perms};
+use pinfold_proto::OpCode;
+use pinfold_proto::records::{SetAclRequest, StatResponse};
 use pinfold_recipes::{
     Cause, KeyLimit, Master, MasterOptions, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent,
     WorkerOptions,
 };
 use pinfold_server::Server;
+use pinfold_state::acl::digest_id;
+use pinfold_testkit::RawClient;
 use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::http::request;
 use pinfold_testkit::process::SUPER_DIGEST;
@@ -17,6 +21,7 @@ use serde_json::{Value, json};
 
 const SUPER: Option<&str> = Some("super:admin");
 const ANN: Option<&str> = Some("ann:secret");
+const BOB: Option<&str> = Some("bob:other");
 const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(crate) fn serve(settings: &[(&str, &str)]) -> Server {
@@ -29,6 +34,16 @@ pub(crate) fn serve(settings: &[(&str, &str)]) -> Server {
     let builder =
         settings.fold(Server::builder(), |it, (key, value)| it.property(key, value).unwrap());
     builder.start().unwrap()
+}
+
+/// Starts a server whose administrators include [`ANN`] and [`BOB`], to whom ACLs apply.
+fn serve_administrators() -> Server {
+    let server = serve(&[]);
+    let grant = |user| Acl { perms: Perms::ALL, id: Id::new("digest", digest_id(user)) };
+    let acl = [ANN, BOB].into_iter().flatten().map(grant).chain(Acl::open_unsafe()).collect();
+    let root = SetAclRequest { path: "/".into(), acl, version: -1 };
+    RawClient::connect(&server.address()).ask::<StatResponse>(OpCode::SetAcl, &root);
+    server
 }
 
 /// Connects a client. With credentials, only that user can access the znodes that it creates.
@@ -86,7 +101,7 @@ fn named(name: &str) -> TaskOptions {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queue_is_hidden_from_callers_that_its_acl_excludes() {
-    let server = serve(&[]);
+    let server = serve_administrators();
     let ann = connect(&server, ANN).await;
     let anyone = connect(&server, None).await;
     let submit = async |client: &Client, root: &str, payload: &'static str| {
@@ -110,27 +125,54 @@ async fn queue_is_hidden_from_callers_that_its_acl_excludes() {
         paths(&read(&server, ANN, "queues")),
         json!(["/hidden/open", "/private", "/shared"])
     );
-    for user in [None, Some("ann:wrong")] {
-        let list = read(&server, user, "queues");
-        assert_eq!(paths(&list), json!(["/shared"]));
-        assert_eq!(list["chart"]["bars"][59]["waiting"], 2, "only /shared is in the chart");
-        for route in ["queue", "jobs", "task", "workers", "schedules"] {
-            let route = format!("{route}?path=/private&state=waiting&id={task}");
-            assert_eq!(call(&server, user, &route, None).0, 403, "{route}");
-        }
-        let page = read(&server, user, "jobs?path=/shared").to_string();
-        assert!(page.contains("public") && !page.contains("classified"), "{page}");
-        assert_eq!(call(&server, user, &format!("task?path=/shared&id={secret}"), None).0, 403);
+    let list = read(&server, BOB, "queues");
+    assert_eq!(paths(&list), json!(["/shared"]));
+    assert_eq!(list["chart"]["bars"][59]["waiting"], 2, "only /shared is in the chart");
+    for route in ["queue", "jobs", "task", "workers", "schedules"] {
+        let route = format!("{route}?path=/private&state=waiting&id={task}");
+        assert_eq!(call(&server, BOB, &route, None).0, 403, "{route}");
     }
+    let page = read(&server, BOB, "jobs?path=/shared").to_string();
+    assert!(page.contains("public") && !page.contains("classified"), "{page}");
+    assert_eq!(call(&server, BOB, &format!("task?path=/shared&id={secret}"), None).0, 403);
     ann.set_acl("/shared/results", &Acl::creator_all(), -1).await.unwrap();
-    assert_eq!(paths(&read(&server, None, "queues")), json!([]));
-    assert_eq!(call(&server, None, "queue?path=/shared", None).0, 403);
+    assert_eq!(paths(&read(&server, BOB, "queues")), json!([]));
+    assert_eq!(call(&server, BOB, "queue?path=/shared", None).0, 403);
+}
 
-    let identity = |user| read(&server, user, "identity");
-    assert_eq!(identity(ANN), json!({ "user": "ann", "is_known": true, "may_write": false }));
-    assert_eq!(identity(SUPER), json!({ "user": "super", "is_known": true, "may_write": true }));
-    assert_eq!(identity(Some("ann:wrong"))["is_known"], false);
-    assert_eq!(identity(Some("super:wrong"))["is_known"], false);
+#[test]
+fn only_a_server_without_an_administrator_asks_for_one() {
+    let has_administrator = |server: &Server| read(server, None, "")["has_administrator"] == true;
+    assert!(has_administrator(&serve(&[])));
+
+    let builder = Server::builder().property("admin.enableServer", "true").unwrap();
+    let server = builder.property("admin.serverPort", "0").unwrap().start().unwrap();
+    assert!(!has_administrator(&server));
+    assert_eq!(call(&server, ANN, "identity", None).0, 403);
+
+    let mut client = RawClient::connect(&server.address());
+    client.auth("digest", "ann:secret");
+    let root = SetAclRequest { path: "/".into(), acl: Acl::creator_all(), version: -1 };
+    client.ask::<StatResponse>(OpCode::SetAcl, &root);
+    assert!(has_administrator(&server));
+    let identity = json!({ "user": "ann", "may_write": true, "is_team": false });
+    assert_eq!(read(&server, ANN, "identity"), identity);
+    assert_eq!(call(&server, Some("ann:wrong"), "identity", None).0, 403);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn local_user_can_act_if_clients_need_an_address() {
+    let server = serve(&[
+        ("enforce.auth.enabled", "true"),
+        ("enforce.auth.schemes", "ip"),
+        ("pinfold.consoleTeamLogin", "true"),
+    ]);
+    let queue = TaskQueue::new(connect(&server, ANN).await, "/jobs");
+    queue.submit_with("payload".into(), named("f")).await.unwrap();
+    let pause = json!({ "path": "/jobs", "action": "pause" });
+    let (status, response) = call(&server, ANN, "queue-action", Some(pause));
+    assert_eq!(status, 200, "{response}");
+    assert!(queue.is_paused().await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -254,14 +296,14 @@ async fn task_page_follows_a_task_from_each_wait_to_its_result() {
     wait_for_reason(&server, &last, "the queue is paused").await;
 
     worker.complete(&running, "3".into()).await.unwrap();
-    let done = read(&server, None, "jobs?path=/jobs&state=done&task=add");
+    let done = read(&server, SUPER, "jobs?path=/jobs&state=done&task=add");
     let row = &done["jobs"][0];
     assert_eq!(row["payload"]["text"], r#"{"args":[1,2]}"#);
     assert_eq!(row["result"]["text"], "3");
 
     queue.cancel(&delayed, "not needed").await.unwrap();
     assert!(queue.forget(&first).await.unwrap() && queue.forget(&delayed).await.unwrap());
-    let listed = &read(&server, None, "queues")["queues"][0];
+    let listed = &read(&server, SUPER, "queues")["queues"][0];
     assert_eq!((&listed["summary"]["done"], &listed["summary"]["dead"]), (&json!(0), &json!(0)));
     let charted = (&listed["recently_done"], &listed["recently_dead"]);
     assert_eq!(charted, (&json!(1), &json!(1)), "deleted records stay in the chart");
@@ -269,12 +311,16 @@ async fn task_page_follows_a_task_from_each_wait_to_its_result() {
 
 #[test]
 fn follower_reports_no_lifetime_for_the_sessions_of_other_servers() {
-    let ensemble = Ensemble::with(2, "admin.enableServer=true\nadmin.serverPort=0\n");
+    let settings = format!(
+        "admin.enableServer=true\nadmin.serverPort=0\n\
+         DigestAuthenticationProvider.superDigest={SUPER_DIGEST}\n"
+    );
+    let ensemble = Ensemble::with(2, &settings);
     let leader = ensemble.leader();
     let _remote = ensemble.connect(leader);
     let _own = ensemble.connect(1 - leader);
     let known_lifetimes = |index: usize| {
-        let listed = read(ensemble.servers[index].as_ref().unwrap(), None, "sessions");
+        let listed = read(ensemble.servers[index].as_ref().unwrap(), SUPER, "sessions");
         let sessions = listed["sessions"].as_array().unwrap();
         assert_eq!(sessions.len(), 2);
         sessions.iter().filter(|session| session["ends_in_ms"].is_u64()).count()
@@ -288,7 +334,7 @@ fn data_limit_is_shown_and_applies_to_the_operator() {
     let create = json!([{ "op": "create", "path": "/big", "data": "AAAA".repeat(2000) }]);
     let (status, response) = call(&server, SUPER, "write", Some(create));
     assert_eq!(status, 507, "{response}");
-    let status = read(&server, None, "ensemble");
+    let status = read(&server, SUPER, "ensemble");
     assert_eq!(status["data_bytes_limit"], 5000);
     assert!(status["data_bytes"].as_u64() > status["bytes"].as_u64(), "{status}");
 }

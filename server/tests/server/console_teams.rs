@@ -251,7 +251,7 @@ async fn only_known_identities_log_in_and_only_if_the_operator_allows_it() {
     for user in ["", "shop:wrong", "super:wrong", "stranger:any"] {
         assert_refused(&open, user, 401);
     }
-    let identity = json!({ "user": "shop", "is_known": true, "may_write": true, "is_team": true });
+    let identity = json!({ "user": "shop", "may_write": true, "is_team": true });
     assert_eq!(read(&open, SHOP, "identity"), identity);
 
     read(&open, SEARCH, "identity");
@@ -461,7 +461,6 @@ async fn logs_in_with_a_certificate_from(trust_store: &str) {
     let (server, operator) = serve_teams(&[
         TEAM_LOGIN,
         ("admin.forceHttps", "true"),
-        ("pinfold.adminTrustsLocalCallers", "false"),
         ("client.portUnification", "true"),
         ("ssl.keyStore.location", &key_store),
         (trust_store, &file("clients.pem", &clients.pem)),

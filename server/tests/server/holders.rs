@@ -11,12 +11,14 @@ use pinfold_system::internal::process_name;
 use pinfold_testkit::RawClient;
 use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::http::request;
+use pinfold_testkit::process::SUPER_DIGEST;
 use pinfold_testkit::wire::handshake;
 use serde_json::{Value, json};
 
 use crate::console::serve;
 
 const EPHEMERAL: i32 = 1;
+const SUPER: &str = "super:admin";
 
 fn set_name(client: &mut RawClient, name: &str) {
     assert_eq!(client.code(OpCode::Exists, &("/", false, SET_CLIENT_NAME, name)), ErrorCode::Ok);
@@ -45,9 +47,8 @@ fn assert_named_everywhere(ensemble: &Ensemble, path: &str, name: &str) {
 fn call(server: &Server, user: &str, route: &str) -> (u16, Value) {
     let authorization = format!("digest {user}");
     let headers = [("Authorization", authorization.as_str())];
-    let headers = if user.is_empty() { &[][..] } else { &headers };
     let path = format!("/console/api/{route}");
-    let reply = request(server.admin_address().unwrap(), "GET", &path, headers, b"").unwrap();
+    let reply = request(server.admin_address().unwrap(), "GET", &path, &headers, b"").unwrap();
     (reply.status, serde_json::from_slice(&reply.body).unwrap())
 }
 
@@ -81,7 +82,11 @@ fn every_member_names_a_crashed_client_even_after_all_have_restarted() {
 
 #[test]
 fn name_and_address_follow_a_session_to_another_member() {
-    let ensemble = Ensemble::with(3, "admin.enableServer=true\nadmin.serverPort=0\n");
+    let settings = format!(
+        "admin.enableServer=true\nadmin.serverPort=0\n\
+         DigestAuthenticationProvider.superDigest={SUPER_DIGEST}\n"
+    );
+    let ensemble = Ensemble::with(3, &settings);
     let mut first = ensemble.connect(0);
     first.create_mode("/held", EPHEMERAL);
     assert_eq!(owner_name(&mut first, "/held"), None);
@@ -94,7 +99,7 @@ fn name_and_address_follow_a_session_to_another_member() {
     assert_named_everywhere(&ensemble, "/held", "ant");
 
     let session = |index: usize| {
-        let (_, list) = call(ensemble.servers[index].as_ref().unwrap(), "", "sessions");
+        let (_, list) = call(ensemble.servers[index].as_ref().unwrap(), SUPER, "sessions");
         let mut sessions = list["sessions"].as_array().unwrap().iter();
         sessions.find(|it| it["session"] == format!("{:#x}", second.id())).unwrap().clone()
     };
@@ -121,7 +126,6 @@ async fn team_sees_only_its_own_recipes_and_no_addresses() {
     ann.create("/ann/open", "", CreateMode::Persistent, &open).await.unwrap();
     ann.create("/ann/open/a-write-", "", CreateMode::EphemeralSequential, &open).await.unwrap();
 
-    assert_eq!(listed_paths(&server, "", "holders"), json!([]));
     assert_eq!(listed_paths(&server, "bob:two", "holders"), json!(["/bob/group"]));
     assert_eq!(
         listed_paths(&server, "ann:one", "holders"),
@@ -138,7 +142,7 @@ async fn team_sees_only_its_own_recipes_and_no_addresses() {
         let holder = |user| call(&server, user, route).1["recipes"][0]["holders"][0].take();
         assert_eq!(holder("ann:one")["client"], process_name());
         assert!(!call(&server, "ann:one", route).1.to_string().contains("127.0.0.1"));
-        assert!(holder("super:admin")["address"].as_str().unwrap().starts_with("127.0.0.1:"));
+        assert!(holder(SUPER)["address"].as_str().unwrap().starts_with("127.0.0.1:"));
     }
 }
 
@@ -162,10 +166,10 @@ async fn list_starts_with_what_needs_attention_however_many_recipes_there_are() 
     // A member without capacity leaves the item without an owner.
     let _member = Partitioner::start(&client, "/z", "a", ["x".to_owned()], 0).await.unwrap();
 
-    let paths = listed_paths(&server, "", "holders");
+    let paths = listed_paths(&server, SUPER, "holders");
     let paths = paths.as_array().unwrap();
     assert_eq!(paths[..4], ["/z", "/wait-longer", "/wait", "/calm-000"]);
-    assert_eq!((paths.len(), &call(&server, "", "holders").1["more"]), (500, &json!(true)));
-    assert_eq!(listed_paths(&server, "", "holders?filter=599"), json!(["/calm-599"]));
-    assert_eq!(call(&server, "", "recipe?path=calm").0, 400);
+    assert_eq!((paths.len(), &call(&server, SUPER, "holders").1["more"]), (500, &json!(true)));
+    assert_eq!(listed_paths(&server, SUPER, "holders?filter=599"), json!(["/calm-599"]));
+    assert_eq!(call(&server, SUPER, "recipe?path=calm").0, 400);
 }

@@ -93,7 +93,8 @@ pub(super) fn start(hosts: &str) -> Result<DevServer, Failure> {
     if let Some(console) = server.admin_address()
         && let Some(login) = login
     {
-        tracing::info!("open the console at http://{console}/console and log in with {login}");
+        // A browser does not send the fragment to the server, or in a `Referer` header.
+        tracing::info!("open the console at http://{console}/console#?login={login}");
     }
     Ok(DevServer { server, _data: data })
 }

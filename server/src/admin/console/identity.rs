@@ -7,8 +7,7 @@ use pinfold_state::acl;
 use serde_json::{Value, json};
 
 use super::CallerTree;
-use super::permissions::{self, ConsoleUser, Role, WRITE_PERMS};
-use crate::admin::access::Caller;
+use super::permissions::{ConsoleUser, Role, WRITE_PERMS};
 use crate::admin::commands::Query;
 use crate::security::authentication;
 use crate::shared::Shared;
@@ -17,30 +16,16 @@ use crate::shared::Shared;
 ///
 /// If the query has a `path`, a team's `may_write` applies to that znode or queue. The page only
 /// uses it to disable buttons; each write is checked by itself.
-pub(super) fn describe(
-    shared: &Shared,
-    caller: &Caller,
-    query: &Query,
-    user: &ConsoleUser,
-) -> Value {
+pub(super) fn describe(shared: &Shared, query: &Query, user: &ConsoleUser) -> Value {
     let ids = &user.ids;
     let may_write = match user.role {
         Role::Administrator => true,
         Role::Team { is_read_only: false } => {
             query.get("path").is_none_or(|path| may_change(shared, path, ids))
         }
-        Role::Team { is_read_only: true } | Role::Local => false,
+        Role::Team { is_read_only: true } => false,
     };
-    let is_known = user.role != Role::Local || permissions::is_known(&shared.state(), ids);
-    if !is_known {
-        caller.record_failed_login(shared);
-    }
-    let mut identity =
-        json!({ "user": user_name(ids), "is_known": is_known, "may_write": may_write });
-    if user.is_team() {
-        identity["is_team"] = true.into();
-    }
-    identity
+    json!({ "user": user_name(ids), "may_write": may_write, "is_team": user.is_team() })
 }
 
 /// Returns `true` if `ids` may change the znode at `path`, or the jobs of the queue there.

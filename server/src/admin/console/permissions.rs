@@ -34,8 +34,6 @@ pub(super) enum Role {
     Team {
         is_read_only: bool,
     },
-    /// A caller that the server trusts to read because it looks local.
-    Local,
 }
 
 /// A caller that has been admitted to an endpoint.
@@ -57,26 +55,22 @@ impl ConsoleUser {
         let Err(denial) = caller.authorize(Access::Full, shared) else {
             return Ok(ConsoleUser { ids, role: Role::Administrator });
         };
-        let admits_teams = shared.config.credentials.console_team_login;
-        // A team has the same role on the server's machine, where it may only be behind a proxy.
-        let role = if admits_teams && is_known(&shared.state(), &ids) {
-            let granted = granted_by_name(&shared.state(), &ids);
-            let is_read_only = granted.is_some_and(|perms| perms & WRITE_PERMS == 0);
-            match scope {
-                Scope::Server => return Err(AccessError::AdministratorsOnly),
-                Scope::Write if is_read_only => return Err(AccessError::ReadOnlyUser),
-                _ => Role::Team { is_read_only },
-            }
-        } else if scope != Scope::Write && caller.authorize(Access::Operator, shared).is_ok() {
-            Role::Local
-        } else {
+        if !shared.config.credentials.console_team_login {
+            return Err(denial);
+        }
+        if !is_known(&shared.state(), &ids) {
             return Err(match denial {
-                _ if !admits_teams => denial,
                 AccessError::MissingCredentials => AccessError::MissingLogin,
                 _ => AccessError::UnknownUser,
             });
-        };
-        Ok(ConsoleUser { ids, role })
+        }
+        let granted = granted_by_name(&shared.state(), &ids);
+        let is_read_only = granted.is_some_and(|perms| perms & WRITE_PERMS == 0);
+        match scope {
+            Scope::Server => Err(AccessError::AdministratorsOnly),
+            Scope::Write if is_read_only => Err(AccessError::ReadOnlyUser),
+            _ => Ok(ConsoleUser { ids, role: Role::Team { is_read_only } }),
+        }
     }
 
     pub(super) fn is_team(&self) -> bool {
@@ -120,7 +114,7 @@ pub(super) fn nearest_existing<'a>(state: &'a StateMachine, path: &str) -> Optio
 ///
 /// The server has verified a SASL user or a certificate. The `digest` scheme, however, turns any
 /// password into an identity. The only sign of a wrong password is that no ACL names the result.
-pub(super) fn is_known(state: &StateMachine, ids: &[Id]) -> bool {
+fn is_known(state: &StateMachine, ids: &[Id]) -> bool {
     ids.iter().any(|id| match id.scheme.as_str() {
         "digest" => state.is_named_in_an_acl(id),
         scheme => matches!(scheme, "sasl" | "x509" | acl::SUPER_SCHEME),

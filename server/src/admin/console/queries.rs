@@ -46,7 +46,7 @@ fn readable<'a>(
     if acl::allows(&node.acl, Perms::READ, &user.ids) {
         Ok(node)
     } else {
-        let message = format!("the ACL of {path} denies read access; log in to read it");
+        let message = format!("the ACL of {path} does not allow this user to read it");
         Err((StatusCode::FORBIDDEN, message))
     }
 }

@@ -397,9 +397,9 @@ const ADMIN: &[SettingDoc] = settings! {
     "admin.restore.enabled" = "true";
     /// The minimum time between two `snapshot` commands, and between two `restore` commands.
     "admin.rateLimiterIntervalInMS" = "300000" in "ms";
-    /// Whether a caller on the same machine may run admin commands and read through the console
-    /// without credentials. Set it to `false` behind a reverse proxy, which makes every caller look
-    /// local. `snapshot`, `restore` and writes in the console always need credentials.
+    /// Whether a caller on the same machine may run admin commands and read all metrics without
+    /// credentials. Set it to `false` behind a reverse proxy, which makes every caller look local.
+    /// `snapshot`, `restore` and the console always need credentials.
     "pinfold.adminTrustsLocalCallers" = "true";
     /// Whether the admin server offers the web console.
     "pinfold.console" = "true";

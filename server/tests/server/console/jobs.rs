@@ -7,7 +7,7 @@ use pinfold_recipes::{TaskId, TaskOptions, TaskQueue};
 use pinfold_server::Server;
 use serde_json::{Value, json};
 
-use super::{ANN, DEADLINE, SUPER, act, call, connect, named, read, serve};
+use super::{ANN, BOB, DEADLINE, SUPER, act, call, connect, named, read, serve_administrators};
 
 fn id(number: usize) -> String {
     format!("t-{number:010}")
@@ -43,7 +43,7 @@ fn found(server: &Server, user: Option<&str>, filter: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn counts_searches_and_workflows_omit_jobs_that_the_caller_may_not_read() {
-    let server = serve(&[]);
+    let server = serve_administrators();
     let (anyone, _) = open_queue(&server).await;
     let ann = connect(&server, ANN).await;
     store_failure(&ann, 1, "classified", "KeyError: classified").await;
@@ -57,19 +57,19 @@ async fn counts_searches_and_workflows_omit_jobs_that_the_caller_may_not_read() 
         let shown = |user| read(&server, user, &format!("{route}&path=/jobs")).to_string();
         // The owner reads first, so that a cache would hold her results.
         assert!(shown(ANN).contains("classified"), "{route}");
-        assert!(!shown(None).contains("classified"), "{route}: {}", shown(None));
+        assert!(!shown(BOB).contains("classified"), "{route}: {}", shown(BOB));
     }
     assert_eq!(found(&server, ANN, "search=classified"), json!([id(1)]));
-    assert_eq!(found(&server, None, "search=classified"), json!([]));
-    assert_eq!(found(&server, None, ""), json!([id(2), id(0)]));
-    assert_eq!(call(&server, None, &format!("workflow?path=/jobs&id={}", id(3)), None).0, 403);
+    assert_eq!(found(&server, BOB, "search=classified"), json!([]));
+    assert_eq!(found(&server, BOB, ""), json!([id(2), id(0)]));
+    assert_eq!(call(&server, BOB, &format!("workflow?path=/jobs&id={}", id(3)), None).0, 403);
     ann.set_acl("/jobs/dead", &Acl::creator_all(), -1).await.unwrap();
-    assert_eq!(call(&server, None, "overview?path=/jobs", None).0, 403);
+    assert_eq!(call(&server, BOB, "overview?path=/jobs", None).0, 403);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failures_are_grouped_by_task_error_and_message() {
-    let server = serve(&[]);
+    let server = serve_administrators();
     let (client, _) = open_queue(&server).await;
     let reasons = ["Error: card 1 declined", "Error: card 22 declined", "Error: timed out"];
     for (at, reason) in reasons.into_iter().enumerate() {
@@ -85,7 +85,7 @@ async fn failures_are_grouped_by_task_error_and_message() {
         store(&client, "tasks", number, head, "").await;
     }
 
-    let overview = read(&server, None, "overview?path=/jobs");
+    let overview = read(&server, BOB, "overview?path=/jobs");
     assert_eq!(overview["tasks"][0]["counts"], json!({ "delayed": 2, "failed": 3 }));
     let charge = &overview["failures"][0];
     let mail = &overview["failures"][1];
@@ -99,12 +99,12 @@ async fn failures_are_grouped_by_task_error_and_message() {
     assert_eq!(*declines, latest);
     assert_eq!((&mail["error"], &mail["messages"]), (&json!("LookupError"), &Value::Null));
     let filter = "task=charge&error=Error&message=Error:+card+%E2%80%A6+declined";
-    assert_eq!(found(&server, None, filter), json!([id(2), id(1)]));
+    assert_eq!(found(&server, BOB, filter), json!([id(2), id(1)]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn search_finds_text_in_each_form_and_rejects_bad_parameters() {
-    let server = serve(&[]);
+    let server = serve_administrators();
     let (_, queue) = open_queue(&server).await;
     for (key, payload) in [("a-1", r#"["Zoë"]"#), ("a-10", r#"["Zo\u00EB \"a-1\""]"#)] {
         let options = TaskOptions::new().key(key);
@@ -119,19 +119,19 @@ async fn search_finds_text_in_each_form_and_rejects_bad_parameters() {
         ("task=", &[2, 1]),
     ] {
         assert_eq!(
-            found(&server, None, filter),
+            found(&server, BOB, filter),
             numbers.iter().copied().map(id).collect::<Value>(),
             "{filter}"
         );
     }
     for filter in ["state=dead", "in=trace", &format!("search={}", "x".repeat(1025))] {
-        assert_eq!(call(&server, None, &format!("jobs?path=/jobs&{filter}"), None).0, 400);
+        assert_eq!(call(&server, BOB, &format!("jobs?path=/jobs&{filter}"), None).0, 400);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bulk_action_skips_jobs_that_have_changed_since_their_selection() {
-    let server = serve(&[]);
+    let server = serve_administrators();
     let (_, queue) = open_queue(&server).await;
     let jobs =
         [TaskId::parse(&id(0)).unwrap(), queue.submit_with("".into(), named("f")).await.unwrap()];
@@ -157,7 +157,7 @@ async fn bulk_action_skips_jobs_that_have_changed_since_their_selection() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backlog_chart_leaves_out_delayed_and_blocked_jobs() {
-    let server = serve(&[]);
+    let server = serve_administrators();
     let (client, _) = open_queue(&server).await;
     let after = format!("workflow:{}", json!({ "after": [id(0)] }));
     let delayed = json!({ "attempt": 1, "delay": 3_600_000 });
@@ -167,7 +167,7 @@ async fn backlog_chart_leaves_out_delayed_and_blocked_jobs() {
     store(&client, "tasks", 3, json!({ "attempt": 1, "needs": [after] }), "").await;
     let counted = async {
         loop {
-            let chart = read(&server, None, "queue?path=/jobs&minutes=10")["chart"].take();
+            let chart = read(&server, BOB, "queue?path=/jobs&minutes=10")["chart"].take();
             let mut bars = chart["bars"].as_array().unwrap().iter();
             if let Some(bar) = bars.find(|bar| bar["waiting"] == 4 && bar["due"].is_number()) {
                 return bar["due"].clone();

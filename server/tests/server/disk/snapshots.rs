@@ -1,9 +1,10 @@
 //! Tests of the admin server's `snapshot` and `restore` commands.
 
 use pinfold_proto::EventType::{NodeChildrenChanged, NodeCreated, NodeDataChanged, NodeDeleted};
-use pinfold_proto::records::{ConnectRequest, SetWatches2};
-use pinfold_proto::{ErrorCode, EventType, OpCode};
+use pinfold_proto::records::{ConnectRequest, SetAclRequest, SetWatches2, StatResponse};
+use pinfold_proto::{Acl, ErrorCode, EventType, Id, OpCode, Perms};
 use pinfold_server::Server;
+use pinfold_state::acl::digest_id;
 use pinfold_state::zookeeper::password;
 use pinfold_testkit::RawClient;
 use pinfold_testkit::ensemble::Ensemble;
@@ -246,6 +247,49 @@ fn rejected_snapshot_and_restore_requests_change_nothing() {
     let address = server.admin_address().unwrap();
     assert_eq!(snapshot(address).status, 503);
     assert_eq!(restore(address, &saved.body).status, 503);
+}
+
+#[test]
+fn only_the_super_user_downloads_or_replaces_znodes_against_their_acls() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = serve(dir.path(), &[(RATE_LIMIT, "0")]);
+    let admin = server.admin_address().unwrap();
+    let set_acl = |path: &str, acl: &[Acl]| {
+        let mut client = RawClient::connect(&server.address());
+        client.auth("digest", "super:admin");
+        let change = SetAclRequest { path: path.into(), acl: acl.to_vec(), version: -1 };
+        client.ask::<StatResponse>(OpCode::SetAcl, &change);
+    };
+    let grant = |perms, scheme: &str, id: &str| Acl { perms, id: Id::new(scheme, id) };
+    let ops = |perms| grant(perms, "digest", &digest_id("ops:one"));
+    let shop = || grant(Perms::ALL, "digest", &digest_id("shop:two"));
+    let everyone = |perms| grant(perms, "world", "anyone");
+    let as_ops = |method, command: &str, body: &[u8]| {
+        let headers = [("Authorization", "digest ops:one")];
+        request(admin, method, &format!("/commands/{command}"), &headers, body).unwrap()
+    };
+    set_acl("/", &[ops(Perms::ALL), everyone(Perms::ALL)]);
+    RawClient::connect(&server.address()).create("/shop", "classified");
+
+    for (acl, expected) in [
+        (vec![everyone(Perms::ALL)], (200, 200)),
+        (vec![shop(), ops(Perms::ALL)], (200, 200)),
+        (vec![everyone(Perms::READ)], (200, 403)),
+        (vec![shop(), ops(Perms::ALL & !Perms::DELETE)], (200, 403)),
+        (vec![shop(), everyone(Perms::ALL & !Perms::ADMIN)], (403, 403)),
+        (vec![grant(Perms::ALL, "ip", "127.0.0.1")], (403, 403)),
+        (vec![shop()], (403, 403)),
+    ] {
+        set_acl("/shop", &acl);
+        let saved = snapshot(admin).body;
+        let replies = [as_ops("GET", "snapshot", b""), as_ops("POST", "restore", &saved)];
+        assert_eq!((replies[0].status, replies[1].status), expected, "{acl:?}");
+        for refusal in replies.iter().filter(|reply| reply.status == 403) {
+            assert!(refusal.text().contains("super user"), "{}", refusal.text());
+        }
+    }
+    assert_eq!(as_ops("GET", "snapshot?streaming=false", b"").status, 200, "it sends no data");
+    assert_eq!(restore(admin, &snapshot(admin).body).status, 200);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use pinfold_proto::OpCode;
 use pinfold_testkit::ensemble::Ensemble;
+use pinfold_testkit::process::SUPER_DIGEST;
 use pinfold_testkit::raw_client::PATIENCE;
 use pinfold_testkit::{ask, http, wire};
 
@@ -26,8 +27,11 @@ impl Drop for HungDisk {
 }
 
 fn start(voters: usize, observers: usize) -> Ensemble {
-    let settings = "4lw.commands.whitelist=*\nadmin.enableServer=true\nadmin.serverPort=0\n";
-    let mut ensemble = Ensemble::prepared(voters, observers, settings);
+    let settings = format!(
+        "4lw.commands.whitelist=*\nadmin.enableServer=true\nadmin.serverPort=0\n\
+         DigestAuthenticationProvider.superDigest={SUPER_DIGEST}\n"
+    );
+    let mut ensemble = Ensemble::prepared(voters, observers, &settings);
     for (text, folder) in ensemble.texts.iter_mut().zip(&ensemble.folders) {
         *text += &format!("pinfold.diskFaults={}\n", folder.path().join("faults").display());
     }
@@ -38,7 +42,8 @@ fn start(voters: usize, observers: usize) -> Ensemble {
 
 fn get(ensemble: &Ensemble, index: usize, path: &str) -> String {
     let address = ensemble.servers[index].as_ref().unwrap().admin_address().unwrap();
-    http::get(address, path).unwrap().text()
+    let headers = [("Authorization", "digest super:admin")];
+    http::request(address, "GET", path, &headers, b"").unwrap().text()
 }
 
 #[track_caller]

@@ -6,8 +6,10 @@ const POLL_MS = 2000;
 const MAX_POLL_MS = 30_000;
 /** How long a change waits for the page to show its effect. */
 const MAX_RELOAD_MS = 1000;
+/** Consoles under different path prefixes share one `sessionStorage`. */
+const STORAGE_KEY = `login ${import.meta.url}`;
 
-// The credentials are only kept in memory, so they are gone when the tab is closed.
+// A password that the user enters is only kept in memory, so it is gone after a reload.
 let authorization = null;
 let user = null;
 /** The functions that make each `useLive` hook load its value at once. */
@@ -15,6 +17,15 @@ const reloads = new Set();
 
 /** Returns the `user` name and the flags `may_write` and `is_team` of the login, or `null`. */
 export const currentUser = () => user;
+
+/** Resolves to the user, or to `null` if the server refuses the request. */
+const identify = (query, options) =>
+  request(`identity?${new URLSearchParams(query)}`, options).catch((error) => {
+    if (error.status !== 401 && error.status !== 403) {
+      throw error;
+    }
+    return null;
+  });
 
 /**
  * Logs in with `USER:PASSWORD`, or with the browser's certificate if `credentials` is `null`.
@@ -27,34 +38,57 @@ export async function logIn(credentials) {
   // A header holds one byte for each character, so the credentials are encoded as UTF-8 first.
   const encoded = String.fromCharCode(...new TextEncoder().encode(credentials ?? ""));
   const headers = { Authorization: credentials === null ? "x509" : `digest ${encoded}` };
-  const identity = await request("identity", { headers }).catch((error) => {
-    if (error.status !== 401 && error.status !== 403) {
-      throw error;
-    }
-  });
-  if (!identity?.is_known) {
+  const identity = await identify({}, { headers });
+  if (!identity) {
     const reason =
       credentials === null ? "The browser sent no certificate" : "The password is wrong";
     throw new Error(`${reason}, or this user has no access to the console.`);
   }
+  logOut();
   [authorization, user] = [headers.Authorization, identity];
 }
 
-/** Makes a team's `may_write` apply to the znode or queue at `path`, or to any if that is empty. */
-export async function checkWriteAccess(path, signal) {
-  const asked = user;
-  if (asked?.is_team) {
-    const identity = await get("identity", path ? { path } : {}, signal).catch((error) => {
-      if (error.status !== 401 && error.status !== 403) {
-        throw error;
-      }
-    });
-    asked.may_write = identity?.may_write ?? false;
+/** Calls `use` with `sessionStorage`. A browser that blocks cookies also blocks that storage. */
+function withStorage(use) {
+  try {
+    return use(sessionStorage);
+  } catch {
+    return null;
   }
+}
+
+/** Returns the credentials that the address has given this tab, or `null`. */
+export const storedLogin = () => withStorage((storage) => storage.getItem(STORAGE_KEY));
+
+/** Logs in with credentials from the address, and keeps them so that a reload works. */
+export async function logInAndStore(credentials) {
+  withStorage((storage) => storage.removeItem(STORAGE_KEY));
+  await logIn(credentials);
+  withStorage((storage) => storage.setItem(STORAGE_KEY, credentials));
+}
+
+/**
+ * Logs out and resolves to `false` if the server no longer accepts the login. Otherwise, makes a
+ * team's `may_write` apply to the znode or queue at `path`, or to any if that is empty.
+ */
+export async function checkLogin(path, signal) {
+  const asked = user;
+  const forPath = asked.is_team && path ? await identify({ path }, { signal }) : undefined;
+  const identity = forPath ?? (await identify({}, { signal }));
+  if (asked !== user) {
+    return true;
+  }
+  if (!identity) {
+    logOut();
+    return false;
+  }
+  asked.may_write = forPath !== null && identity.may_write;
+  return true;
 }
 
 export function logOut() {
   [authorization, user] = [null, null];
+  withStorage((storage) => storage.removeItem(STORAGE_KEY));
 }
 
 /** Sends a request. If the server rejects it, the error has the HTTP `status`. */

@@ -1,8 +1,8 @@
 // The console's entry point, which renders the navigation, the login form and the selected view.
 
-import { checkWriteAccess, currentUser, link, useLive } from "./api.js";
+import { checkLogin, currentUser, link, logInAndStore, storedLogin, useLive } from "./api.js";
 import { Holders } from "./holders/list.js";
-import { helpLink, Login, LoginHelp } from "./login.js";
+import { Login, LoginPage } from "./login.js";
 import { html, render, useEffect, useState } from "./preact.js";
 import { Charts, Servers, Sessions } from "./servers.js";
 import { Start } from "./start.js";
@@ -19,7 +19,9 @@ const MENU = {
 };
 /** The views that a team cannot open, because they describe the server and all of its clients. */
 const SERVER_VIEWS = ["sessions", "servers", "charts"];
-const VIEWS = { ...MENU, "": ["Console", Start], login: ["Logging in", LoginHelp] };
+const VIEWS = { ...MENU, "": ["Console", Start] };
+const LOGIN_VIEW = ["Log in", LoginPage];
+const LOGIN_ENDED = "The server no longer accepts your login. Log in again.";
 
 /** Parses the URL fragment, which has the form `#view/path?query`. The path may be empty. */
 function parseRoute() {
@@ -32,32 +34,53 @@ function parseRoute() {
   }
 }
 
+/** Removes the parameter `login` from the address, and returns its value or `null`. */
+function takeLogin() {
+  const { view, path, query } = parseRoute();
+  const credentials = query.get("login");
+  if (credentials !== null) {
+    query.delete("login");
+    const rest = `${query}`;
+    history.replaceState(null, "", link(view, path) + (rest && `?${rest}`));
+  }
+  return credentials;
+}
+
 function Page() {
   const [at, setAt] = useState(parseRoute());
-  const [login, setLogin] = useState({});
+  const [login, setLogin] = useState({ isPending: true });
   useEffect(() => {
-    const onHashChange = () => {
+    const follow = async (credentials) => {
       setAt(parseRoute());
-      setLogin({});
+      const failure = credentials && (await logInAndStore(credentials).catch((error) => error));
+      setLogin({ failure });
     };
+    const onHashChange = () => void follow(takeLogin());
+    void follow(takeLogin() ?? storedLogin());
     addEventListener("hashchange", onHashChange);
     return () => removeEventListener("hashchange", onHashChange);
   }, []);
-  const [title, View] = VIEWS[at.view];
+  const user = currentUser();
+  const [title, View] = user ? VIEWS[at.view] : LOGIN_VIEW;
   useEffect(() => {
     document.title = `${title} - Pinfold`;
   }, [title]);
-  const user = currentUser();
-  useLive((signal) => checkWriteAccess(at.path, signal), [at.path, user]);
+  const watchLogin = async (signal) => {
+    if (user && !(await checkLogin(at.path, signal))) {
+      setLogin({ failure: new Error(LOGIN_ENDED) });
+    }
+  };
+  useLive(watchLogin, [at.path, user]);
+  if (login.isPending) {
+    return null;
+  }
   const menu = Object.entries(MENU).filter(([it]) => !(user?.is_team && SERVER_VIEWS.includes(it)));
   const items = menu.map(
     ([view, [name]]) => html`<li>
       <a href=${link(view)} aria-current=${view === at.view ? "page" : undefined}>${name}</a>
     </li>`,
   );
-  const refusal = html`<p class="notice failed" role="alert">
-    ${login.failure?.message} ${helpLink()}
-  </p>`;
+  const refusal = html`<p class="notice failed" role="alert">${login.failure?.message}</p>`;
   // The view's key makes it drop everything that it loaded for another user.
   return html`<header>
       <strong>Pinfold</strong>

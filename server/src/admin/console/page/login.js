@@ -1,9 +1,9 @@
 // The login form, and the explanation of who can log in.
 
-import { currentUser, link, logIn, logOut } from "./api.js";
+import { currentUser, get, logIn, logOut, useLive } from "./api.js";
 import { html, useRef, useState } from "./preact.js";
 
-const COMMAND = "printf 'admin:PASSWORD' | openssl sha1 -binary | base64";
+const COMMAND = "pinfold acl / auth::cdrwa,world:anyone:cdrw --auth digest:admin:PASSWORD";
 
 /** Calls `onChange` after a login or logout, with the error if the login failed. */
 export function Login({ onChange }) {
@@ -46,47 +46,46 @@ export function Login({ onChange }) {
   </form>`;
 }
 
-export const helpLink = () => html`<a href=${link("login")}>Who can log in?</a>`;
-
-/** Tells a user who may not write how to become able to `what`. */
+/** Tells a user who may not write why the buttons that would `what` are disabled. */
 export function LoginHint({ what }) {
-  const user = currentUser();
-  const text = user?.is_team ? `The ACLs do not allow you to ${what}.` : `Log in to ${what}.`;
-  return user?.may_write ? null : html`<p class="quiet">${text} ${helpLink()}</p>`;
+  const hint = html`<p class="quiet">The ACLs do not allow you to ${what}.</p>`;
+  return currentUser()?.may_write ? null : hint;
 }
 
-export function LoginHelp() {
-  return html`<section class="card prose">
-    <h2>In development</h2>
-    <p>
-      <code>pinfold work --dev</code> logs <code>admin:PASSWORD</code> beside the console's address
-      when it starts. Enter all of that text at the top of this page.
-    </p>
-    <h2>Administrators</h2>
-    <p>
-      An administrator can change znodes and jobs, as far as their ACLs allow. The super user is an
-      administrator, and so is a user to whom the ACL of <code>/</code> grants all permissions by
-      name. A new server has neither. To create a super user named <code>admin</code>:
-    </p>
-    <ol>
-      <li>Compute the hash of a password: <pre tabindex="0">${COMMAND}</pre></li>
-      <li>
-        Add this line to each server's zoo.cfg, or pass it to <code>pinfold serve</code> with${" "}
-        <code>-D</code>, and restart the server:
-        <pre tabindex="0">DigestAuthenticationProvider.superDigest=admin:HASH</pre>
-      </li>
-      <li>Enter <code>admin:PASSWORD</code> at the top of this page.</li>
-    </ol>
-    <h2>Teams</h2>
-    <p>
-      If the server has the setting <code>pinfold.consoleTeamLogin=true</code>, you can log in with
-      the user and password of your clients. Their ACLs decide what you see and change. Sessions and
-      servers stay with administrators.
-    </p>
-    <p>
-      Without that setting, you can only log in on the server's own machine, and only to read.
-    </p>
-    <h2>Logging out</h2>
-    <p>Only this tab's memory holds the password. Reloading or closing the tab logs you out.</p>
-  </section>`;
+const FirstAdministrator = () => html`<section class="card prose">
+  <h2>This server has no administrator</h2>
+  <p>Create one with this command. Replace <code>PASSWORD</code> with a password of your own.</p>
+  <pre tabindex="0">${COMMAND}</pre>
+  <p>Then enter <code>admin:PASSWORD</code> at the top of this page.</p>
+  <p class="quiet">
+    If the server is not at <code>127.0.0.1:2181</code>, set <code>PINFOLD_HOSTS</code> to its
+    address first.
+  </p>
+</section>`;
+
+const WhoCanLogIn = () => html`<section class="card prose">
+  <p>Enter <code>USER:PASSWORD</code> at the top of this page.</p>
+  <h2>In development</h2>
+  <p>Open the address that <code>pinfold work --dev</code> logs when it starts. It logs you in.</p>
+  <h2>Administrators</h2>
+  <p>
+    An administrator can read and change znodes and jobs, as far as their ACLs allow. The super
+    user is an administrator, and so is a user to whom the ACL of <code>/</code> grants all
+    permissions by name.
+  </p>
+  <h2>Teams</h2>
+  <p>
+    If the server has the setting <code>pinfold.consoleTeamLogin=true</code>, you can log in with
+    the user and password of your clients. Their ACLs decide what you see and change. Sessions and
+    servers stay with administrators.
+  </p>
+</section>`;
+
+/** Takes the place of every view until the user has logged in. */
+export function LoginPage() {
+  const { value, error } = useLive((signal) => get("", {}, signal), []);
+  if (value?.has_administrator === false) {
+    return html`<${FirstAdministrator} />`;
+  }
+  return value || error ? html`<${WhoCanLogIn} />` : null;
 }

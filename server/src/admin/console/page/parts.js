@@ -1,6 +1,5 @@
 // Components that several views share.
 
-import { helpLink } from "./login.js";
 import { html, useLayoutEffect, useRef, useState } from "./preact.js";
 
 const MORE_ROWS = 100;
@@ -66,11 +65,9 @@ export const badge = (tone, text) => html`<span class="badge ${tone}">${text}</s
 
 /** Renders the state that `useLive` returns: its error, if any, and its value with `draw`. */
 export function Loaded({ state: { value, error }, draw }) {
-  const needsLogin = error?.status === 401;
-  const message = needsLogin ? html`Log in to see this page. ${helpLink()}` : error?.message;
   // Without the wrapper, this version of Preact misplaces the siblings when the content changes.
   return html`<div>
-    ${error && html`<p class="notice failed" role="alert">${message}</p>`}
+    ${error && html`<p class="notice failed" role="alert">${error.message}</p>`}
     <div>${value ? draw(value) : !error && html`<p class="quiet">Loading…</p>`}</div>
   </div>`;
 }

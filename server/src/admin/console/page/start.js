@@ -51,7 +51,7 @@ export function Start(at) {
         setView(isEmpty ? "empty" : "znodes");
       }
     };
-    // The znodes explain an error, such as a missing login.
+    // The znodes explain an error, such as an outage.
     decide().catch(() => setView("znodes"));
     return () => control.abort();
   }, [view]);

@@ -117,6 +117,10 @@ pub(in crate::admin::console) async fn act(
         let schemes = shared.config.sasl.enforced_schemes().unwrap_or_default();
         ids.extend(schemes.into_iter().map(|scheme| Id::new(scheme, user.clone())));
     }
+    // Every caller meets a requirement for the scheme `ip`, even if its address counts in no ACL.
+    if !shared.security.admits(&ids) {
+        ids.push(Id::new("ip", ""));
+    }
     let serve = console.serve_local;
     let address = caller.address();
     let connector = LocalConnector { shared: shared.clone(), serve, address, ids };

@@ -72,7 +72,7 @@ impl CallerTree<'_> {
     ) -> Result<Option<&'a Node>, Error> {
         match state.node_at(path) {
             Some(node) if !self.may_read(node) => {
-                let message = format!("the ACL of {path} denies read access; log in to read it");
+                let message = format!("the ACL of {path} does not allow this user to read it");
                 Err(Error::new(ErrorCode::NoAuth, message))
             }
             found => Ok(found),

@@ -16,8 +16,8 @@ import { STATES } from "./words.js";
 import { Workflow, WorkflowSearch } from "./workflow.js";
 
 const NO_QUEUES =
-  "No queues are visible. A queue appears here once a job is submitted or a worker starts. " +
-  "If ACLs protect it, log in first.";
+  "No queues are visible. A queue appears here once a job is submitted or a worker starts, " +
+  "if its ACLs allow you to read it.";
 
 /** Counts the jobs of one queue after another. A queue that has vanished has no overview. */
 async function loadOverviews(paths, signal, showPartial) {
