@@ -11,7 +11,7 @@ import { checkOrigin } from "./job";
 import { withReceipts } from "./once";
 import { sourceOf } from "./output";
 import { findUnlisted } from "./retry-on";
-import { decodeCall, encodeValue, MAX_PAYLOAD_BYTES } from "./values";
+import { decodeCall, decodePayload, encodeValue, MAX_PAYLOAD_BYTES } from "./values";
 
 /** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
 export type AttemptOutcome = { readonly type: "done"; readonly result: string } | Ending;
@@ -31,14 +31,16 @@ const NativePromise = (async () => {})().constructor as PromiseConstructor;
 export function runAttempt(
   definition: Definition,
   hooks: Hooks,
-  payload: string,
+  payload: string | Uint8Array,
   attempt: Attempt,
   publish: (progress: Buffer) => void,
   finish: (outcome: AttemptOutcome) => void,
 ): void {
+  let text: string | undefined;
   let args: unknown[];
   try {
-    args = decodeCall(definition.subject, payload, definition.conversions);
+    text = decodePayload(definition.subject, payload);
+    args = decodeCall(definition.subject, text, definition.conversions);
     if (typeof attempt.failureType === "string") {
       const { error_type: _, ...failure } = Object(args[0]);
       args = definition.failureArguments({ ...failure, errorType: attempt.failureType });
@@ -46,7 +48,8 @@ export function runAttempt(
     definition.checkCount(args);
   } catch (error) {
     // Another worker may run a version of the task that fits, unless the payload is not JSON.
-    const isJson = !(error instanceof Error && error.cause instanceof SyntaxError);
+    const isJson =
+      text !== undefined && !(error instanceof Error && error.cause instanceof SyntaxError);
     finish(isJson ? { ...fatal(error), declined: true } : fatal(error));
     return;
   }

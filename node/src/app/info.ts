@@ -4,7 +4,7 @@ import type { NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import type { DeadLetter } from "../vocabulary";
 import type { Conversions } from "./serializer";
-import { decodeCall } from "./values";
+import { decodeCall, decodePayload } from "./values";
 
 /** @internal */
 export const JOB_STATES = [
@@ -118,7 +118,8 @@ export function toJobInfo(
 /** @internal Returns the arguments in a payload, or null if a Node task could not receive them. */
 export function toArguments(payload: unknown, conversions: Conversions): unknown[] | null {
   try {
-    return payload === null ? null : decodeCall("the job", String(payload), conversions);
+    if (payload === null) return null;
+    return decodeCall("the job", decodePayload("the job", payload as Buffer), conversions);
   } catch {
     // Python and the lower layer can submit other payloads.
     return null;

@@ -3,6 +3,7 @@
 // A value either arrives unchanged or is rejected. `JSON.stringify` alone would turn NaN into null
 // and a Map into `{}`, and the inferred types would then describe a value that never arrives.
 
+import { TextDecoder } from "node:util";
 import * as argument from "../argument";
 import { decodeFailure, encodeFailure, FAILURE_TYPE, JobFailure } from "./job-failure";
 import { type Input, nestInputs, sourceOf } from "./output";
@@ -121,6 +122,17 @@ function parse(subject: string, text: string): unknown {
     );
   }
   return value;
+}
+
+const UTF8 = new TextDecoder("utf-8", { fatal: true });
+
+/** Returns the text of a payload. `owner` names its task or job in errors. */
+export function decodePayload(owner: string, payload: string | Uint8Array): string {
+  try {
+    return typeof payload === "string" ? payload : UTF8.decode(payload);
+  } catch (cause) {
+    throw argument.invalid(`the payload of ${owner} is not UTF-8`, { cause });
+  }
 }
 
 /** Returns the arguments in a payload. `owner` names its task or job in errors. */

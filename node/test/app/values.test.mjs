@@ -204,17 +204,15 @@ test("eager mode runs only the last call of a batch that replaces a key", async 
   assert.deepEqual(seen, [2]);
 });
 
-test("a payload in another encoding fails with the name of that encoding", async (t) => {
+test("a payload must be UTF-8, and may have a byte order mark", async (t) => {
   const app = newApp(t);
   app.task("echo", (value) => value);
   await app.worker();
   const queue = new TaskQueue(await connect(t), app.root);
-  const call = '\ufeff{"args": [1]}';
-  for (const [encoding, reason] of [
-    ["utf8", /task "echo" is not JSON: .*byte order mark;/s],
-    ["utf16le", /task "echo" is not JSON: .*in UTF-16;/s],
-  ]) {
-    const id = await queue.submit(Buffer.from(call, encoding), { name: "echo" });
-    await assert.rejects(app.job(id).result(), reason);
-  }
+  const submit = async (text, encoding) =>
+    app.job(await queue.submit(Buffer.from(text, encoding), { name: "echo" })).result();
+  const call = '{"args": ["Müller"]}';
+  assert.equal(await submit(`\ufeff${call}`, "utf8"), "Müller");
+  await assert.rejects(submit(call, "latin1"), /task "echo" is not UTF-8/);
+  await assert.rejects(submit(`\ufeff${call}`, "utf16le"), /task "echo" is not UTF-8/);
 });

@@ -221,7 +221,7 @@ def test_values_from_javascript_are_converted() -> None:
 @pytest.mark.parametrize(
     ("payload", "text"),
     [
-        (b"\xff", "the payload is not valid JSON"),
+        (b"\xff", "the payload is not UTF-8"),
         (b'{"args":[NaN]}', "the payload is not valid JSON"),
         (b"[1]", "the payload must have the form"),
         (b'{"value":1}', "the payload must have the form"),

@@ -6,7 +6,6 @@ import shutil
 import threading
 from contextlib import closing
 
-import pytest
 from supervised import PATIENCE, failure, submitter, supervise
 
 import pinfold
@@ -19,12 +18,11 @@ app.task(name="invoice")(lambda: None).schedule("nightly", cron="0 3 1 1 *")
 app.task(name="sweep")(lambda: None).schedule("weekly", cron="0 4 1 1 *")
 """
 
-ENCODINGS = {
-    "utf-8-sig": "byte order mark",
-    "utf-16": "in UTF-16",
-    "utf-16-le": "in UTF-16",
-    "utf-16-be": "in UTF-16",
-}
+ECHO = """
+import pinfold
+app = pinfold.App("/hazards")
+app.task(name="echo")(lambda name: name)
+"""
 
 
 def test_lost_schedules_are_stored_again(tmp_path):
@@ -57,23 +55,25 @@ def test_deleted_directory_is_named_when_a_child_cannot_be_replaced(hosts, tmp_p
         assert str(release) in supervisor.output
 
 
-def submit_encoded(hosts, app, encoding):
+def check_encodings(hosts, app):
+    def submit(encoding):
+        payload = '{"args": ["Müller"]}'.encode(encoding)
+        return app.job(pinfold.TaskQueue(client, app.root).submit(payload, name="echo"))
+
     with pinfold.Client(hosts) as client:
-        payload = '{"args": []}'.encode(encoding)
-        return app.job(pinfold.TaskQueue(client, app.root).submit(payload, name="pid"))
+        assert submit("utf-8-sig").result(timeout=PATIENCE) == "Müller"
+        for encoding in ("cp1252", "utf-16"):
+            assert "is not UTF-8" in failure(submit(encoding))
 
 
-def test_supervised_job_fails_with_the_name_of_its_encoding(hosts, tmp_path):
-    with submitter(hosts) as app, supervise(tmp_path, hosts, "-p1") as supervisor:
-        for encoding, name in ENCODINGS.items():
-            job = submit_encoded(hosts, app, encoding)
-            assert f"{name};" in failure(job)
-            supervisor.wait_for(f"dead letter task={job.id} .*{name};")
+def test_supervised_payload_must_be_utf8_and_may_have_a_byte_order_mark(hosts, tmp_path):
+    (tmp_path / "tasks.py").write_text(ECHO)
+    with submitter(hosts) as app, supervise(tmp_path, hosts, "-p1"):
+        check_encodings(hosts, app)
 
 
-@pytest.mark.parametrize(("encoding", "name"), ENCODINGS.items())
-def test_job_of_an_in_process_worker_fails_with_the_name_of_its_encoding(hosts, encoding, name):
+def test_in_process_payload_must_be_utf8_and_may_have_a_byte_order_mark(hosts):
     with closing(pinfold.App("/encodings", hosts)) as app:
-        app.task(lambda: None, name="pid")
+        app.task(lambda name: name, name="echo")
         with app.worker():
-            assert f"{name};" in failure(submit_encoded(hosts, app, encoding))
+            check_encodings(hosts, app)

@@ -1,5 +1,13 @@
 //! Reads JSON text without converting its numbers and strings.
 
+use std::str::Utf8Error;
+
+/// Returns the text of a payload, without a byte order mark.
+pub(super) fn decode_payload(payload: &[u8]) -> Result<&str, Utf8Error> {
+    let text = std::str::from_utf8(payload)?;
+    Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+}
+
 /// Splits valid JSON text into brackets, strings and other literals. Omits commas and colons.
 pub(super) fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     let is_separator = |c: char| c.is_ascii_whitespace() || matches!(c, ',' | ':');

@@ -5,7 +5,6 @@
 
 pub(crate) mod deadlines;
 pub(crate) mod delays;
-pub(crate) mod encoding;
 pub(crate) mod error_kind;
 pub(crate) mod isolation;
 pub(crate) mod job_key;

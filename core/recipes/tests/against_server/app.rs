@@ -205,8 +205,6 @@ async fn a_job_that_does_not_fit_fails_unless_another_worker_accepts_it() {
         (r#"{"args": [1], "kwargs": {"y": 2}}"#, r#"pass the argument "y" by position"#),
         (r#"{"args": [1, 18446744073709551617]}"#, "does not fit into 64 bits"),
         ("[[1, 2]]", "the payload must have the form"),
-        ("\u{feff}{\"args\": [1, 2]}", "byte order mark"),
-        ("{\0}\0", "encoded in UTF-16"),
     ] {
         let id = queue.submit_with(payload.into(), TaskOptions::new().name("add")).await.unwrap();
         expect_failure(app.job(ADD, id.as_str()).await.unwrap(), 1, fragment).await;
@@ -222,6 +220,22 @@ async fn a_job_that_does_not_fit_fails_unless_another_worker_accepts_it() {
         assert_eq!(joined.result().await.unwrap(), "ab");
         assert_eq!(app.submit_with(ADD, (1, 2), once()).await.unwrap().result().await.unwrap(), 3);
     }
+}
+
+#[tokio::test]
+async fn a_payload_must_be_utf8_and_may_have_a_byte_order_mark() {
+    let fixture = Fixture::start();
+    let root = fixture.root("app");
+    let app = app(&fixture, &root);
+    let queue = TaskQueue::new(fixture.client().await, &root);
+    let _working = Working::start(&app, adder(), 1);
+    let submit = async |payload: &'static [u8]| {
+        let id = queue.submit_with(payload.into(), TaskOptions::new().name("add")).await.unwrap();
+        app.job(ADD, id.as_str()).await.unwrap()
+    };
+
+    assert_eq!(submit(b"\xef\xbb\xbf{\"args\": [1, 2]}").await.result().await.unwrap(), 3);
+    expect_failure(submit(b"{\"args\": [\"M\xfcller\"]}").await, 1, "is not UTF-8").await;
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ from typing import Any, ClassVar, Literal, TypeAlias
 
 from .._native import error_type_of
 from .json_form.standard import STANDARD_PREFIX, without_standard_marks
-from .json_form.values import MismatchError, contains, load
+from .json_form.values import MismatchError, contains, decode_payload, load
 
 JobState: TypeAlias = Literal[
     "waiting", "delayed", "blocked", "running", "done", "failed", "cancelled"
@@ -150,7 +150,7 @@ def to_arguments(payload: bytes | None) -> tuple[tuple[Any, ...] | None, dict[st
     """Returns the positional and the keyword arguments in a payload, if it is a call."""
     # The lower layer can submit any payload.
     with suppress(MismatchError, TypeError, AttributeError):
-        call = load(payload or b"")
+        call = load(decode_payload(payload or b""))
         if payload and contains(payload, STANDARD_PREFIX):
             call = without_standard_marks(call)
         return tuple(call.get("args", ())), dict(call.get("kwargs", {}))

@@ -7,7 +7,7 @@ from typing import Any
 
 from ..job_info import JobFailure
 from .labels import load_labelled
-from .values import TYPE_MARK, MismatchError, contains
+from .values import TYPE_MARK, MismatchError, contains, decode_payload
 
 _TYPE = "pinfold.JobFailure"
 _FIELDS = {field.name for field in dataclasses.fields(JobFailure)}
@@ -15,7 +15,7 @@ _FIELDS = {field.name for field in dataclasses.fields(JobFailure)}
 
 def load_call(payload: str | bytes) -> Any:
     """Parses a payload. Its failures become instances, which no codec mistakes for a result."""
-    call = load_labelled(payload)
+    call = load_labelled(decode_payload(payload))
     return _with_failures(call) if contains(payload, _TYPE) else call
 
 

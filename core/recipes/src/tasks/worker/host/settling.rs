@@ -1,7 +1,5 @@
 //! The calls with which a host ends an attempt. They pass the settlement to the settler.
 
-use std::sync::atomic::Ordering;
-
 use bytes::Bytes;
 use pinfold_client::Error;
 use tokio::sync::oneshot;
@@ -9,7 +7,6 @@ use tokio::sync::oneshot;
 use super::HostHandle;
 use crate::base::payload::check_payload;
 use crate::base::session::claim_lost;
-use crate::tasks::model::encoding::misencoded_payload;
 use crate::tasks::operations::reclaim::vanished_failure;
 use crate::tasks::operations::settlement::{Failure, Settlement};
 use crate::tasks::record::DEFAULT_MAX_ATTEMPTS;
@@ -111,7 +108,7 @@ impl HostHandle {
     fn begin_settlement(
         &self,
         held: &impl TaskRef,
-        mut settlement: Settlement,
+        settlement: Settlement,
         on_rejection: OnRejection,
         reply: Option<Reply>,
     ) -> bool {
@@ -132,25 +129,11 @@ impl HostHandle {
                 return false;
             };
 
-            self.blame_encoding(&held_task.payload, &mut settlement);
             table.record_outcome(task, &settlement);
             self.held_tasks.announce_failure(&held_task, &settlement);
             let request = SettlementRequest { held_task, client, settlement, on_rejection, reply };
             self.settlements.push(request);
             true
         })
-    }
-
-    /// Adds the encoding of `payload` to the reason of a permanent failure, if an App cannot decode
-    /// it. A JSON parser reports only an unexpected character.
-    fn blame_encoding(&self, payload: &[u8], settlement: &mut Settlement) {
-        // Only the worker of an App outlasts outages. Any other accepts arbitrary bytes.
-        if let Settlement::Failed(failure) = settlement
-            && !failure.retryable
-            && self.held_tasks.outlasts_outages.load(Ordering::Relaxed)
-            && let Some(reason) = misencoded_payload(payload)
-        {
-            failure.reason += &format!("; {reason}");
-        }
     }
 }
