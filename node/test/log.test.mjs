@@ -105,10 +105,10 @@ test("stalled workers and tasks log a warning", async (t) => {
   await worker.stop();
 });
 
-test("a misplaced chroot is the only warning of a client without a listener", async () => {
+test("a client without a listener does not warn of a lost connection", async () => {
   const { ended } = run(`
     const server = await Server.start();
-    const client = await Client.connect(\`\${server.address}/app,\${server.address}/app\`);
+    const client = await Client.connect(server.address);
     const interrupted = new Promise((resolve) => client.once("state", resolve));
     await server.stop();
     await interrupted;
@@ -116,6 +116,5 @@ test("a misplaced chroot is the only warning of a client without a listener", as
   `);
   const { stderr, status } = await ended;
   assert.equal(status, 0);
-  assert.equal(stderr.match(/PinfoldWarning/g).length, 1, stderr);
-  assert.match(stderr, /give the chroot once, at the end, as in [\d.:]+,[\d.:]+\/app;/);
+  assert.doesNotMatch(stderr, /PinfoldWarning/);
 });

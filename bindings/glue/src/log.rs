@@ -14,7 +14,6 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use pinfold_client::internal::MISPLACED_CHROOT;
 use pinfold_recipes::internal::{FAILED_ATTEMPT, JOB_LOG};
 use pinfold_system::internal::{ignore_poison, lock};
 use tracing::field::{Field, Visit};
@@ -78,8 +77,8 @@ pub struct LogRecord {
     pub message: String,
     /// Whether the record is printed even if the application does not listen to the log.
     ///
-    /// This applies to the warnings that no call reports, such as those about dead letters or a
-    /// misplaced chroot. Lost connections are left out, because they show in the session's state.
+    /// This applies to the warnings that no call reports, such as those about dead letters. Lost
+    /// connections are left out, because they show in the session's state.
     pub is_shown_by_default: bool,
 }
 
@@ -299,8 +298,7 @@ impl Subscriber for Recorder {
         let crate_name = metadata.target().split("::").next().unwrap_or_default();
         let source = crate_name.trim_start_matches("pinfold").trim_start_matches('_');
         let level = level_number(*metadata.level());
-        let is_unreported =
-            matches!(source, "recipes" | "glue") || metadata.target() == MISPLACED_CHROOT;
+        let is_unreported = matches!(source, "recipes" | "glue");
 
         let mut formatter = EventFormatter::default();
         event.record(&mut formatter);

@@ -1,6 +1,6 @@
 /* Tests that the log reports problems that would otherwise go unnoticed. The log must report lost
  * and restored connections, and duplicate worker IDs. It must also warn if a worker or task waits
- * indefinitely, if results are never deleted, or if a chroot contains addresses. */
+ * indefinitely, or if results are never deleted. */
 
 #include "../expect.h"
 #include <time.h>
@@ -8,7 +8,7 @@
 #define RESULTS 10000
 #define BATCH_SIZE 1000
 
-enum { RECONNECTED, LOST, NO_MASTER, SAME_ID, UNSERVED, NO_RETENTION, CHROOT, MESSAGES };
+enum { RECONNECTED, LOST, NO_MASTER, SAME_ID, UNSERVED, NO_RETENTION, MESSAGES };
 
 static const struct {
     const char *source, *fragment;
@@ -20,7 +20,6 @@ static const struct {
     [SAME_ID] = {"recipes", "needs a unique name", PINFOLD_LOG_LEVEL_WARNING},
     [UNSERVED] = {"recipes", "a submitted task is still waiting", PINFOLD_LOG_LEVEL_WARNING},
     [NO_RETENTION] = {"recipes", "keep_results_ms", PINFOLD_LOG_LEVEL_WARNING},
-    [CHROOT] = {"client", "give the chroot once", PINFOLD_LOG_LEVEL_WARNING},
 };
 static tally_t logged[MESSAGES];
 
@@ -103,15 +102,6 @@ static void test_retention_warning(pinfold_client_t *client)
     expect_logged(NO_RETENTION);
 }
 
-static void test_chroot_warning(const char *hosts)
-{
-    char misplaced[128];
-    snprintf(misplaced, sizeof misplaced, "%s/app,%s/app", hosts, hosts);
-    pinfold_client_t *client = connect_to(misplaced);
-    expect_logged(CHROOT);
-    EXPECT_OK(pinfold_client_free(client));
-}
-
 int main(void)
 {
     for (int i = 0; i < MESSAGES; i++)
@@ -123,7 +113,6 @@ int main(void)
     pinfold_client_t *other = connect_to(hosts);
     test_task_warnings(client, other);
     test_retention_warning(client);
-    test_chroot_warning(hosts);
     EXPECT_OK(pinfold_client_free(other));
     EXPECT_OK(pinfold_client_free(client));
     EXPECT_OK(pinfold_log_listen(0, NULL, NULL, NULL));

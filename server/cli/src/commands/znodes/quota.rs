@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::{Target, write_stdout};
 use crate::commands::Failure;
+use crate::commands::session::reject_final_slash;
 
 const QUOTA: &str = "/zookeeper/quota";
 const COUNT: &str = "count";
@@ -73,6 +74,9 @@ pub(super) async fn quota(arguments: &Quota) -> Result<u8, Failure> {
         .into_iter()
         .filter_map(|(name, limit)| Some((name, i64::try_from((*limit)?).unwrap_or(i64::MAX))))
         .collect();
+    if *delete || !requested.is_empty() {
+        reject_final_slash(&target.path)?;
+    }
     let work = async |client: &Client, path: &str| {
         if client.options().hosts.contains('/') {
             let reason = "quotas are stored outside the chroot";

@@ -16,7 +16,7 @@ use super::copy::{
 use super::export_format::{Formatter, read_export};
 use super::{BATCH_SIZE, child, reject_masked_acl, run_at_path, text};
 use crate::commands::Failure;
-use crate::commands::session::Session;
+use crate::commands::session::{Session, reject_final_slash};
 use crate::offline::OfflineError;
 use crate::offline::zookeeper::{self, ImportOptions, Transfer};
 use crate::output::Progress;
@@ -119,6 +119,7 @@ pub(super) async fn import(arguments: &Import) -> Result<u8, Failure> {
     if let Some(source) = &transfer.zookeeper {
         return offline_status(zookeeper::import(source, transfer, options, *json));
     }
+    reject_final_slash(path.as_deref().unwrap_or_default())?;
     let exported = read_export(file.as_deref(), session.max_request())?;
     let work = async |client: &Client, root: &str| {
         let absolute = |(relative, znode): (String, Znode)| match &relative[1..] {

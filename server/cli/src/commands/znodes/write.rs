@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::copy::{ZnodeWrite, write_all};
 use super::{Target, list_subtree, subtree_acl, text, write_stdout};
-use crate::commands::session::input_failure;
+use crate::commands::session::{input_failure, reject_final_slash};
 use crate::commands::text::parse_acls;
 use crate::commands::{Failure, parse_duration};
 use crate::input::read_all;
@@ -121,6 +121,7 @@ pub(super) async fn create(arguments: &Create) -> Result<u8, Failure> {
 
 pub(super) async fn set(arguments: &Set) -> Result<u8, Failure> {
     let target = &arguments.target;
+    reject_final_slash(&target.path)?;
     let data = data(&arguments.data, target)?;
     let work = async |client: &Client, path: &str| {
         let stat = client.set(path, data, arguments.expected).await?;
@@ -134,6 +135,7 @@ pub(super) async fn set(arguments: &Set) -> Result<u8, Failure> {
 }
 
 pub(super) async fn delete(arguments: &Delete) -> Result<u8, Failure> {
+    reject_final_slash(&arguments.target.path)?;
     let work = async |client: &Client, path: &str| {
         if !arguments.recursive {
             return Ok(client.delete(path, arguments.expected).await?);
@@ -155,6 +157,9 @@ pub(super) async fn delete(arguments: &Delete) -> Result<u8, Failure> {
 pub(super) async fn acl(arguments: &AclArgs) -> Result<u8, Failure> {
     let target = &arguments.target;
     let acl = parse_acls(&arguments.acl)?;
+    if !acl.is_empty() {
+        reject_final_slash(&target.path)?;
+    }
     let work = async |client: &Client, path: &str| {
         if acl.is_empty() {
             let (acl, _) = client.get_acl(path).await?;

@@ -158,17 +158,12 @@ fn remove_when_empty_deletes_the_znode_of_a_lock_or_election() {
 }
 
 #[test]
-fn chroot_after_each_address_is_reported_with_its_correct_form() {
+fn chroot_after_each_address_is_refused_with_its_correct_form() {
     let server = server();
     let address = server.address();
-    let mut command = pinfold(&server, &["ls", "/"]);
-    command.env("PINFOLD_HOSTS", format!("{address}/app,{address}/app")).env_remove("PINFOLD_LOG");
+    let output = run(&server, &["ls", "/", "--hosts", &format!("{address}/app;{address}/app")]);
 
-    let output = command.output().unwrap();
-    let [warning, error] = text(&output.stderr).lines().collect::<Vec<_>>()[..] else {
-        panic!("{output:?}")
-    };
-    let advice = format!("give the chroot once, at the end, as in {address},{address}/app");
-    assert!(warning.contains(&format!("{advice}; that is another tree")), "{warning}");
-    assert!(error.ends_with(&advice), "{error}");
+    assert_eq!(output.status.code(), Some(125));
+    let advice = format!("give the chroot once, at the end, as in {address},{address}/app;");
+    assert!(text(&output.stderr).contains(&advice), "{output:?}");
 }
