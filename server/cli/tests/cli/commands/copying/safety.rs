@@ -4,6 +4,7 @@ use std::io::Read;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_proto::ErrorCode;
 use pinfold_server::Server;
 use pinfold_testkit::RawClient;
@@ -222,8 +223,11 @@ fn interrupted_import_with_credentials_admits_only_their_owner() {
 fn import_checks_the_target_before_it_changes_anything() {
     let server = server();
     stdout_of(&server, &["create", "/to", "old"]);
-    let mut holder = RawClient::connect(&server.address());
-    holder.create_mode("/to/held", 1);
+    // Unlike a raw session, this client sends heartbeats, so its znode outlasts slow imports.
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let holder = runtime.block_on(Client::connect(Options::new(server.address()))).unwrap();
+    let held = holder.create("/to/held", "", CreateMode::Ephemeral, &Acl::client_default());
+    runtime.block_on(held).unwrap();
     let before = stdout_of(&server, &["export", "/"]);
     let large = "x".repeat(1_048_560);
     for (lines, reason) in [
