@@ -23,6 +23,8 @@ use crate::print_error;
 const PART_BYTES: usize = 32 << 20;
 /// The number of jobs that are submitted between two updates of the progress.
 const TASKS_PER_CALL: usize = 4_096;
+/// The mark with which Windows tools start a UTF-8 file.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Reads all of standard input as one payload of at most `limit` bytes.
 pub(super) async fn read_payload(limit: usize) -> Result<Bytes, Failure> {
@@ -121,7 +123,7 @@ impl LineReader {
         let mut part = Vec::new();
         let first = self.lines_read + 1;
         let limit = self.limit;
-        let max_line = limit + if self.is_keyed { MAX_KEY + 1 } else { 0 };
+        let max_line = BYTE_ORDER_MARK.len() + limit + if self.is_keyed { MAX_KEY + 1 } else { 0 };
         let mut follows_blank_line = false;
         while part.len() < PART_BYTES {
             let number = self.lines_read + 1;
@@ -139,6 +141,10 @@ impl LineReader {
                 self.is_at_end = true;
                 break;
             };
+            // Splitting UTF-16 at its line feeds would cut characters in half.
+            if number == 1 && matches!(line[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+                return Err("line 1: the input is UTF-16; convert it to UTF-8".to_owned());
+            }
 
             let payload = match self.split(&line) {
                 Some((_, payload)) if !follows_blank_line => payload,
@@ -164,17 +170,17 @@ impl LineReader {
         }
 
         self.check_keys(&part, first)?;
-        self.warn_of_byte_order_mark(&part, first);
         if self.is_named {
             self.warn_of_blank_payloads(&part, first);
         }
         Ok(part.into())
     }
 
-    /// Reads a line like [`read_line`]. Warns if the input seems to have other line ends.
+    /// Reads a line like [`read_line`], and removes a byte order mark, which concatenated files can
+    /// have on any line. Warns if the input seems to have other line ends.
     fn next_line(self, input: impl BufRead, limit: usize) -> io::Result<Option<Vec<u8>>> {
         let mut counted = input.take(u64::MAX);
-        let Some(line) = read_line(&mut counted, limit)? else { return Ok(None) };
+        let Some(mut line) = read_line(&mut counted, limit)? else { return Ok(None) };
         let bytes_read = u64::MAX - counted.limit();
         let is_whole_input = self.lines_read == 0 && bytes_read == line.len() as u64;
         if (self.is_keyed || self.is_named) && is_whole_input && line.contains(&b'\r') {
@@ -183,23 +189,14 @@ impl LineReader {
                  line; end each line with a line feed"
             ));
         }
+        if line.starts_with(BYTE_ORDER_MARK) {
+            line.drain(..BYTE_ORDER_MARK.len());
+            // An empty file can have a mark too.
+            if bytes_read == BYTE_ORDER_MARK.len() as u64 {
+                return Ok(None);
+            }
+        }
         Ok(Some(line))
-    }
-
-    /// Warns once if a line in `part` starts with a byte order mark. `first` is the number of its
-    /// first line. Concatenated files can have a mark on any line.
-    ///
-    /// The mark is not removed, because an existing job may have it in its key.
-    fn warn_of_byte_order_mark(self, part: &[u8], first: usize) {
-        let is_utf16 = first == 1 && matches!(part, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-        let mut lines = (first..).zip(part.split(|byte| *byte == b'\n'));
-        let marked = lines.find(|(_, line)| is_utf16 || line.starts_with("\u{feff}".as_bytes()));
-        let Some((number, _)) = marked else { return };
-        let field = if self.is_keyed { "key" } else { "payload" };
-        print_error(format_args!(
-            "warning: line {number} starts with a byte order mark, which becomes part of its \
-             {field}; save the input as UTF-8 without the mark"
-        ));
     }
 
     /// Warns once if `part` has blank payloads. `first` is the number of its first line.

@@ -12,11 +12,11 @@ fn submit_keyed(server: &Server, input: &str) -> Output {
     submit_lines(server, &["--keyed"], input)
 }
 
-fn submit_lines(server: &Server, flags: &[&str], input: &str) -> Output {
+fn submit_lines(server: &Server, flags: &[&str], input: impl AsRef<[u8]>) -> Output {
     let mut command = pinfold(server, &[&["queue", "submit", "/q", "--lines"], flags].concat());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
-    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    child.stdin.take().unwrap().write_all(input.as_ref()).unwrap();
     child.wait_with_output().unwrap()
 }
 
@@ -184,17 +184,24 @@ fn metadata_flag_applies_to_tasks_and_schedules() {
 }
 
 #[test]
-fn byte_order_mark_causes_a_warning() {
+fn byte_order_mark_is_no_part_of_a_key_or_a_payload() {
     let server = server();
-    for (flags, input, line, field) in [
-        (&["--keyed"][..], "\u{feff}a\tone\nb\ttwo\n", 1, "key"),
-        (&[], "one\n\u{feff}two\n", 2, "payload"),
-    ] {
-        let output = submit_lines(&server, flags, input);
-        assert_eq!(text(&output.stdout).lines().count(), 2);
-        let expected =
-            format!("line {line} starts with a byte order mark, which becomes part of its {field}");
-        assert!(text(&output.stderr).contains(&expected), "{output:?}");
-    }
-    assert_eq!(text(&submit_keyed(&server, "c\t\u{feff}three\n").stderr), "");
+    let marked = submit_keyed(&server, "\u{feff}a\tone\n\u{feff}b\ttwo\n");
+    assert_eq!((text(&marked.stdout).lines().count(), text(&marked.stderr)), (2, ""));
+    submit_keyed(&server, "a\tone\nb\ttwo\n");
+    assert_eq!(stdout(&server, &["queue", "purge", "/q"]), "purged 2 jobs\n");
+
+    let submitted = submit_lines(&server, &[], "\u{feff}three\n\u{feff}");
+    let [job] = Vec::from_iter(text(&submitted.stdout).lines())[..] else {
+        panic!("{submitted:?}")
+    };
+    run(&server, &["queue", "work", "/q", "--tasks", "1", "--", "cat"]);
+    assert_eq!(stdout(&server, &["queue", "show", "/q", job]), "three");
+}
+
+#[test]
+fn lines_in_utf16_are_refused() {
+    let refused = submit_lines(&server(), &[], b"\xff\xfea\0\n\0b\0\n\0");
+    assert_eq!((refused.status.code(), text(&refused.stdout)), (Some(125), ""));
+    assert!(text(&refused.stderr).contains("convert it to UTF-8"), "{refused:?}");
 }
