@@ -6,6 +6,7 @@ mod quota;
 mod read;
 mod subtree_acl;
 mod transfer;
+mod watch;
 mod write;
 
 use clap::{Args, Subcommand};
@@ -32,9 +33,9 @@ pub(crate) enum ZnodeCommand {
     Tree(read::Tree),
     /// Prints each change to a znode, or runs a program for each change.
     ///
-    /// Changes that happen while the servers are unreachable are not reported. If the reader or the
-    /// program falls 100,000 changes behind, the command exits with status 75.
-    Watch(read::Watch),
+    /// If the session ends, or if the reader or the program falls 100,000 changes behind, the
+    /// command exits with status 75.
+    Watch(watch::Watch),
     /// Creates a znode and prints its path.
     Create(write::Create),
     /// Replaces the data of a znode.
@@ -110,7 +111,7 @@ pub(crate) async fn znodes(command: &ZnodeCommand) -> Result<u8, Failure> {
         ZnodeCommand::Get(arguments) => read::get(arguments).await,
         ZnodeCommand::Stat(arguments) => read::stat(arguments).await,
         ZnodeCommand::Tree(arguments) => read::tree(arguments).await,
-        ZnodeCommand::Watch(arguments) => read::watch(arguments).await,
+        ZnodeCommand::Watch(arguments) => watch::watch(arguments).await,
         ZnodeCommand::Create(arguments) => write::create(arguments).await,
         ZnodeCommand::Set(arguments) => write::set(arguments).await,
         ZnodeCommand::Delete(arguments) => write::delete(arguments).await,

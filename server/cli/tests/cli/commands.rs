@@ -19,8 +19,10 @@ mod named_tasks;
 mod options;
 mod screen;
 mod secure_addresses;
+mod shell;
 mod submission;
 mod task_limits;
+mod watch;
 mod workflows;
 // These tests need `/proc`, GNU env and the script program of util-linux.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

@@ -1,19 +1,11 @@
-//! Read-only znode commands: `ls`, `get`, `stat`, `tree` and `watch`.
-
-use std::ffi::OsString;
-use std::io::ErrorKind;
+//! Read-only znode commands: `ls`, `get`, `stat` and `tree`.
 
 use clap::Args;
-use pinfold_client::{AddWatchMode, EventKind, WatchEvent};
 use serde_json::json;
 
 use super::{Target, list_subtree, text, write_stdout};
 use crate::commands::Failure;
-use crate::commands::credentials::Inheritance;
 use crate::output;
-
-/// The maximum number of events that `watch` prints with one write.
-const EVENTS_PER_WRITE: usize = 256;
 
 /// Arguments of `ls`.
 #[derive(Debug, Args)]
@@ -48,22 +40,6 @@ pub(crate) struct StatArgs {
 /// Arguments of `tree`.
 #[derive(Debug, Args)]
 pub(crate) struct Tree {
-    #[command(flatten)]
-    target: Target,
-}
-
-/// Arguments of `watch`.
-#[derive(Debug, Args)]
-pub(crate) struct Watch {
-    /// Watches all descendants too.
-    #[arg(short = 'R')]
-    recursive: bool,
-    /// Runs this program for each change, one run at a time. Its environment contains the event
-    /// type in PINFOLD_EVENT and the znode's path in PINFOLD_PATH.
-    #[arg(index = 2, last = true, value_name = "CMD")]
-    command: Vec<OsString>,
-    #[command(flatten)]
-    inheritance: Inheritance,
     #[command(flatten)]
     target: Target,
 }
@@ -156,76 +132,4 @@ pub(super) async fn tree(arguments: &Tree) -> Result<u8, Failure> {
         write_stdout(&output).map(drop)
     };
     target.run(work).await
-}
-
-pub(super) async fn watch(arguments: &Watch) -> Result<u8, Failure> {
-    let Watch { target, recursive, command, inheritance } = arguments;
-    let work = async |client: &pinfold_client::Client, path: &str| {
-        let mode =
-            if *recursive { AddWatchMode::PersistentRecursive } else { AddWatchMode::Persistent };
-        let mut watch = client.add_watch(path, mode).await?;
-        let line = |event: &WatchEvent| {
-            if target.json {
-                format!("{}\n", json!({ "event": kind(event), "path": event.path }))
-            } else {
-                format!("{} {}\n", kind(event), text::line(&event.path))
-            }
-        };
-
-        while let Some(first) = watch.next().await {
-            let ready = std::iter::once(first).chain(std::iter::from_fn(|| watch.try_next()));
-            let mut events: Vec<_> = ready.take(EVENTS_PER_WRITE).collect();
-            // The changes before an overflow are delivered before the command fails.
-            let overflow = events.pop_if(|event| event.is_overflow());
-            if !command.is_empty() {
-                for event in &events {
-                    run(command, *inheritance, event).await?;
-                }
-            } else if !text::stream_stdout(events.iter().map(line).collect()).await? {
-                return Ok(());
-            }
-            if overflow.is_some() {
-                let limit = client.options().unread_event_limit;
-                return Err(Failure::Lost(format!(
-                    "{path}: the watch was removed because {limit} changes were waiting; use a \
-                     faster reader or watch fewer znodes"
-                )));
-            }
-        }
-        Err(Failure::Lost("the watch was removed because the session ended".to_owned()))
-    };
-    target.run(work).await
-}
-
-/// Returns ZooKeeper's name for the type of `event`.
-fn kind(event: &WatchEvent) -> &'static str {
-    match event.kind {
-        EventKind::Created => "NodeCreated",
-        EventKind::Deleted => "NodeDeleted",
-        EventKind::DataChanged => "NodeDataChanged",
-        EventKind::ChildrenChanged => "NodeChildrenChanged",
-        _ => "WatchRemoved",
-    }
-}
-
-/// Runs the program for one event and waits for it to exit. Its exit status is ignored.
-async fn run(
-    command: &[OsString],
-    inheritance: Inheritance,
-    event: &WatchEvent,
-) -> Result<(), Failure> {
-    let Some((program, arguments)) = command.split_first() else { return Ok(()) };
-    let mut command = tokio::process::Command::new(program);
-    command.args(arguments).env("PINFOLD_EVENT", kind(event)).env("PINFOLD_PATH", &event.path);
-    inheritance.apply(&mut command);
-    match command.kill_on_drop(true).status().await {
-        Ok(_) => Ok(()),
-        Err(error) => {
-            let output = format!("{}: {error}", program.display());
-            Err(match error.kind() {
-                ErrorKind::NotFound => Failure::ProgramNotFound(output),
-                _ => Failure::System(output),
-            })
-        }
-    }
 }

@@ -1,7 +1,4 @@
-//! Tests of `quota`, `lock ls`, `why`, the ensemble commands, `follow` and `shell`.
-
-use std::io::Write;
-use std::process::Stdio;
+//! Tests of `quota`, `lock ls`, `why`, the ensemble commands and `follow`.
 
 use pinfold_server::Server;
 use pinfold_testkit::RawClient;
@@ -9,7 +6,7 @@ use pinfold_testkit::ensemble::Ensemble;
 use serde_json::{Value, json};
 
 use super::znodes::{stderr_of, stdout_of};
-use super::{Running, pinfold, server, text};
+use super::{Running, pinfold, server};
 
 fn object(text: &str) -> Value {
     serde_json::from_str(text).unwrap()
@@ -120,43 +117,4 @@ fn follow_mirrors_changes_until_interrupted() {
     stdout_of(&new, &["create", "/extra"]);
     stdout_of(&new, &["follow", &address, "--once", "--overwrite"]);
     assert_eq!(stdout_of(&new, &["ls", "/"]), "app\nzookeeper\n");
-}
-
-#[test]
-fn shell_runs_each_input_line_as_a_command() {
-    let server = server();
-    let mut shell = pinfold(&server, &["shell", "--connect-timeout", "20s"]);
-    // On a dumb terminal, rustyline would mix the prompt into the output.
-    shell.env("TERM", "dumb");
-    let mut shell =
-        shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let lines = "create /a 'one two'\nnonsense\nget /a\ncreate /b\n\nset /a \"x\nls /\nget /c\n";
-    shell.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
-    let output = shell.wait_with_output().unwrap();
-    assert_eq!(text(&output.stdout), "/a\none two/b\na\nb\nzookeeper\n");
-    let stderr = text(&output.stderr);
-    assert!(stderr.contains("nonsense") && stderr.contains("a quotation mark is missing"));
-    assert_eq!(output.status.code(), Some(125), "{stderr}");
-}
-
-#[test]
-fn shell_stores_json_as_it_is_typed_and_reports_other_changed_data() {
-    let server = server();
-    let run = |line: &str| {
-        let mut shell = pinfold(&server, &["shell"]);
-        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut shell = shell.spawn().unwrap();
-        writeln!(shell.stdin.take().unwrap(), "{line}").unwrap();
-        let output = shell.wait_with_output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        text(&output.stderr).to_owned()
-    };
-
-    assert_eq!(run(r#"create /config {"rate": 5}"#), "");
-    assert_eq!(stdout_of(&server, &["get", "/config"]), r#"{"rate": 5}"#);
-
-    assert!(run(r"set /config ^\d+$").contains("backslashes were removed"));
-    assert_eq!(stdout_of(&server, &["get", "/config"]), "^d+$");
-    assert!(run("create /colour #ff0000").contains("is a comment"));
-    assert!(run(r#"queue submit /jobs {"rate":5}"#).contains("quotation marks"));
 }

@@ -4,10 +4,9 @@ use std::io::Write;
 use std::process::Stdio;
 
 use pinfold_server::Server;
-use pinfold_testkit::ask;
 use serde_json::{Value, json};
 
-use super::{Running, pinfold, run, server, text};
+use super::{pinfold, run, server, text};
 
 /// Runs a command that must succeed and returns its standard output.
 pub(super) fn stdout_of(server: &Server, args: &[&str]) -> String {
@@ -77,17 +76,36 @@ fn subtree_round_trips_through_export_and_import() {
 }
 
 #[test]
-fn watch_prints_events_as_they_arrive() {
+fn commands_that_overwrite_or_delete_refuse_a_final_slash() {
     let server = server();
-    let mut watch = Running::start(pinfold(&server, &["watch", "-R", "/", "--json"]));
-    while !ask(&server.address(), "mntr").contains("zk_watch_count\t1\n") {
-        std::thread::yield_now();
+    stdout_of(&server, &["create", "/tenants/", "kept"]);
+    stdout_of(&server, &["create", "/tenants/a"]);
+    stdout_of(&server, &["quota", "/tenants", "-n", "9"]);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, stdout_of(&server, &["export", "/tenants/a/"])).unwrap();
+    let read_all =
+        || ["export", "acl", "quota"].map(|read| stdout_of(&server, &[read, "/tenants/"]));
+    let before = read_all();
+
+    for args in [
+        &["delete", "-r", "/tenants/"][..],
+        &["delete", "/tenants/a/"],
+        &["set", "/tenants/", "new"],
+        &["acl", "/tenants/", "world:anyone:r"],
+        &["quota", "/tenants/", "-n", "1"],
+        &["quota", "/tenants/", "--delete"],
+        &["import", "/tenants/", file.path().to_str().unwrap(), "--overwrite"],
+    ] {
+        assert!(stderr_of(&server, args).contains("remove the slash"), "{args:?}");
     }
-    stdout_of(&server, &["create", "/new"]);
-    let event: Value = serde_json::from_str(&watch.line()).unwrap();
-    assert_eq!(event, json!({"event": "NodeCreated", "path": "/new"}));
-    watch.signal("-INT");
-    assert_eq!(watch.status(), None, "watch must die from SIGINT, so that a shell sees it");
+    let source = super::server();
+    stdout_of(&source, &["create", "/other"]);
+    let target = format!("{}/tenants/", server.address());
+    let follow = ["follow", &source.address(), "--once", "--overwrite", "--hosts", &target];
+    assert!(stderr_of(&server, &follow).contains("invalid connect string"));
+
+    assert_eq!(read_all(), before);
+    stdout_of(&server, &["set", "/", "root"]);
 }
 
 #[test]
