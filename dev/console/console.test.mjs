@@ -1,11 +1,15 @@
 // End-to-end tests of the web console in Chromium. They also save screenshots of each page.
 
 import { after, before, describe } from "node:test";
+import { actionTests } from "./actions.mjs";
+import { deploymentTests } from "./deployments.mjs";
 import { emptyServerTests, readmeTests } from "./first-steps.mjs";
 import { start, stop } from "./harness.mjs";
 import { holderTests } from "./holders.mjs";
 import { incidentTests } from "./incident.mjs";
 import { jobTests } from "./jobs.mjs";
+import { keyboardTests } from "./keyboard.mjs";
+import { outageTests } from "./outages.mjs";
 import { teamTests } from "./teams.mjs";
 import { znodeTests } from "./znodes.mjs";
 
@@ -17,6 +21,10 @@ describe("an empty server", emptyServerTests);
 describe("an incident", incidentTests);
 describe("jobs", jobTests);
 describe("znodes and servers", znodeTests);
+describe("the extent of an action", actionTests);
+describe("outages", outageTests);
+describe("the keyboard and narrow windows", keyboardTests);
+describe("deployments", deploymentTests);
 describe("holders", holderTests);
 describe("teams", teamTests);
 describe("the README", readmeTests);

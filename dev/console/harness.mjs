@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { createServer } from "node:net";
 import { chromium } from "playwright-core";
 
 const {
@@ -26,6 +28,9 @@ let browser;
 export let page;
 export let consoleUrl;
 
+/** Returns the path of a file or directory that only this run of the tests uses. */
+export const scratch = (name) => `${pictures}/${name}`;
+
 export const serverAddress = () => env.PINFOLD_HOSTS;
 
 export const pinfold = (...args) => execFileSync(program, args, { env, encoding: "utf8" }).trim();
@@ -38,10 +43,11 @@ export function startPinfold(args, stdio = "ignore") {
 }
 
 /** Creates a subtree from lists of a relative path, its data and its sequence counter. */
-export function importTree(root, znodes) {
+export function importTree(root, znodes, hosts = env.PINFOLD_HOSTS) {
   const acl = ["world:anyone:cdrwa"];
   const line = ([path, data, sequence]) => JSON.stringify({ path, data, sequence, acl });
-  execFileSync(program, ["import", root], { env, input: znodes.map(line).join("\n") });
+  const input = znodes.map(line).join("\n");
+  execFileSync(program, ["import", root, "--hosts", hosts], { env, input });
 }
 
 /** Resolves to the first group of `pattern` in a child's output. Rejects if the child exits. */
@@ -64,19 +70,46 @@ export function superUser(credentials) {
   return `-DDigestAuthenticationProvider.superDigest=${credentials.split(":")[0]}:${digest}`;
 }
 
-/** Starts a server with its own data, and returns its process, its console's URL and its hosts. */
-export async function startServer(name, settings) {
-  const place = ["--listen", "127.0.0.1:0", "--data-dir", `${pictures}/${name}`];
-  const admin = ["-Dadmin.enableServer=true", "-Dadmin.serverPort=0"];
-  const child = startPinfold(
-    ["serve", ...place, ...admin, ...settings],
-    ["ignore", "pipe", "pipe"],
-  );
+/** Returns distinct ports on which nothing listens. */
+export async function freePorts(count) {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const ports = servers.map((server) => server.address().port);
+  await Promise.all(servers.map((server) => once(server.close(), "close")));
+  return ports;
+}
+
+/** Runs `pinfold serve`, and returns its process, its console's URL and its hosts. */
+export async function serve(args, adminPort = 0) {
+  const admin = ["-Dadmin.enableServer=true", `-Dadmin.serverPort=${adminPort}`];
+  const child = startPinfold(["serve", ...args, ...admin], ["ignore", "pipe", "pipe"]);
   const [address, hosts] = await Promise.all([
     waitForOutput(child, child.stderr, /Admin HTTP server listening on ([\d.:]+)\//),
     waitForOutput(child, child.stdout, /serving on (\S+)\s/),
   ]);
   return { child, url: `http://${address}/console`, hosts };
+}
+
+/** Starts a standalone server with the data directory `name`. */
+export const startServer = (name, settings, adminPort = 0) =>
+  serve(["--listen", "127.0.0.1:0", "--data-dir", scratch(name), ...settings], adminPort);
+
+async function openPage(options) {
+  const opened = await browser.newPage({ viewport: WIDE, ...options });
+  opened.setDefaultTimeout(60_000);
+  opened.on("dialog", () => assert.fail("a user's text was executed as a script"));
+  opened.on("pageerror", (error) => assert.fail(error));
+  return opened;
+}
+
+/** Replaces `page` until the end of the test `context`, with one that has Playwright's `options`. */
+export async function useOwnPage(context, options = {}) {
+  const shared = page;
+  page = await openPage(options);
+  context.after(async () => {
+    await page.close();
+    page = shared;
+  });
 }
 
 export async function start() {
@@ -85,10 +118,7 @@ export async function start() {
   env.PINFOLD_HOSTS = server.hosts;
   const flags = ["--disable-gpu", "--disable-background-networking", "--disable-component-update"];
   browser = await chromium.launch({ executablePath: browserPath, args: flags });
-  page = await browser.newPage({ viewport: WIDE });
-  page.setDefaultTimeout(60_000);
-  page.on("dialog", () => assert.fail("a user's text was executed as a script"));
-  page.on("pageerror", (error) => assert.fail(error));
+  page = await openPage({});
 }
 
 export async function stop() {
@@ -104,12 +134,14 @@ export async function stop() {
 export const open = (fragment) => page.goto(`${consoleUrl}#${fragment}`);
 
 /** Calls the console's API as the super user. */
-export const fetchApi = (route) =>
-  fetch(`${consoleUrl}/api/${route}`, { headers: { Authorization: `digest ${ADMIN}` } });
+export const fetchApi = (route, url = consoleUrl) =>
+  fetch(`${url}/api/${route}`, { headers: { Authorization: `digest ${ADMIN}` } });
 
 export const waitForText = (text) => page.getByText(text).first().waitFor();
 
 export const button = (name) => page.getByRole("button", { name, exact: true });
+
+export const dialog = () => page.getByRole("dialog");
 
 export async function submitLogin(credentials) {
   await page.getByLabel("USER:PASSWORD").fill(credentials);

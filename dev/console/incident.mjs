@@ -224,7 +224,8 @@ export function incidentTests() {
     await checkAndCapture("incident-progress");
     const [lost, began] = [Math.min(unreachable - 100, 100), performance.now()];
     await button("Continue").click();
-    await waitForText(`${count(unreachable - lost)} jobs were retried. ${lost} jobs were skipped`);
+    await waitForText(`${count(unreachable - lost)} jobs were retried.`);
+    await waitForText(`A reply was lost, so ${lost} more jobs may have been retried too.`);
     context.diagnostic(`retry of ${unreachable} jobs: ${Math.round(performance.now() - began)} ms`);
     await button("Close").click();
     await counted(unreachable, "waiting", "webhook").waitFor();

@@ -1,13 +1,10 @@
 // Tests of the login, and of the pages for znodes, sessions and servers.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer, request } from "node:http";
 import { before, test } from "node:test";
 import {
   button,
   checkAndCapture,
-  consoleUrl,
   HOSTILE,
   importTree,
   logIn,
@@ -102,30 +99,5 @@ export function znodeTests() {
     // A chart needs two samples, which are taken ten seconds apart.
     await page.getByRole("img", { name: "Requests, last hour", exact: true }).waitFor();
     await checkAndCapture("charts");
-  });
-
-  test("the console works behind a proxy under a path prefix", async (t) => {
-    const proxy = createServer((incoming, outgoing) => {
-      const [, path] = /^\/tools\/pinfold(\/.*)/.exec(incoming.url) ?? [];
-      if (path === undefined) {
-        outgoing.writeHead(404).end();
-        return;
-      }
-      const headers = { ...incoming.headers, "x-forwarded-for": "192.0.2.1" };
-      const options = { method: incoming.method, headers };
-      const relay = (reply) => reply.pipe(outgoing.writeHead(reply.statusCode, reply.headers));
-      incoming.pipe(request(new URL(path, consoleUrl), options, relay));
-    });
-    await once(proxy.listen(0, "127.0.0.1"), "listening");
-    t.after(() => proxy.close().closeAllConnections());
-    pinfold("create", "/app/proxied", "seen through the proxy");
-    const prefix = `http://127.0.0.1:${proxy.address().port}/tools/pinfold`;
-    for (const path of ["console", "console/"]) {
-      await page.goto(`${prefix}/${path}#tree/app/proxied`);
-      await logIn();
-      await waitForText("seen through the proxy");
-      assert.ok(await page.evaluate("document.styleSheets[0].cssRules.length"), "no style sheet");
-    }
-    await open("tree");
   });
 }

@@ -35,6 +35,7 @@ const WAITING: &str = "t-0000000002";
 const READS: &[&str] = &[
     "children?path=QUEUE/tasks&data=1",
     "children?path=/&data=1",
+    "dependents?path=QUEUE&first=t-0000000000&last=t-0000000003",
     "holders",
     "identity?path=QUEUE",
     "job-ids?path=QUEUE&state=failed&task=send",

@@ -6,6 +6,7 @@
 //! be counted twice or not at all.
 
 mod backlog;
+mod dependents;
 mod excerpt;
 mod functions;
 mod jobs;
@@ -24,6 +25,7 @@ mod workflow;
 
 pub use backlog::{BacklogCount, BacklogView};
 use bytes::Bytes;
+pub use dependents::Dependents;
 pub use jobs::{JobCounts, JobFilter, JobReader, JobView};
 pub use keyed::KeyedTask;
 pub use load::QueueLoad;
@@ -44,6 +46,7 @@ pub use crate::tasks::model::selection::JobSelection;
 pub use crate::tasks::model::selection::text::{SearchScope, TextSearch};
 pub use crate::tasks::model::state::JobState;
 use crate::tasks::model::task::TaskState;
+pub use crate::tasks::operations::retry::lost_inputs::lost_inputs;
 use crate::tasks::record::TaskId;
 
 /// The maximum number of children that one call to [`TreeReader::children`] returns.

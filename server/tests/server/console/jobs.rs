@@ -59,6 +59,10 @@ async fn counts_searches_and_workflows_omit_jobs_that_the_caller_may_not_read() 
         assert!(shown(ANN).contains("classified"), "{route}");
         assert!(!shown(BOB).contains("classified"), "{route}: {}", shown(BOB));
     }
+    let dependents = format!("dependents?path=/jobs&first={}&last={}", id(2), id(2));
+    let dependents = |user| read(&server, user, &dependents)["dependents"].take();
+    assert_eq!(dependents(ANN), json!([{ "id": id(3), "inputs": [id(2)] }]));
+    assert_eq!(dependents(BOB), json!([]));
     assert_eq!(found(&server, ANN, "search=classified"), json!([id(1)]));
     assert_eq!(found(&server, BOB, "search=classified"), json!([]));
     assert_eq!(found(&server, BOB, ""), json!([id(2), id(0)]));
@@ -94,9 +98,10 @@ async fn failures_are_grouped_by_task_error_and_message() {
     assert_eq!(timeouts["counts"], json!({ "delayed": 1, "failed": 1 }), "job 21 has been retried");
     let latest = json!({
         "pattern": "Error: card … declined", "counts": { "failed": 2 },
-        "latest_ms": 1002, "latest_job": id(2), "latest_message": reasons[1],
+        "latest_ms": 1002, "latest_job": id(2), "latest_message": reasons[1], "is_mixed": true,
     });
     assert_eq!(*declines, latest);
+    assert_eq!(timeouts["is_mixed"], false);
     assert_eq!((&mail["error"], &mail["messages"]), (&json!("LookupError"), &Value::Null));
     let filter = "task=charge&error=Error&message=Error:+card+%E2%80%A6+declined";
     assert_eq!(found(&server, BOB, filter), json!([id(2), id(1)]));

@@ -65,17 +65,21 @@ struct ErrorTally {
     latest_ms: i64,
     latest_job: String,
     latest_message: String,
+    /// Whether any job has another message than the latest one.
+    is_mixed: bool,
 }
 
 impl ErrorTally {
     fn add(&mut self, job: &FoundTask, state: JobState) {
         *self.counts.entry(state).or_default() += 1;
+        let message = label(job.error_message());
+        self.is_mixed |= !self.latest_job.is_empty() && message != self.latest_message;
         // The failed attempt of an unfinished job has created the job's current znode.
         let failed_ms = job.ended_ms.unwrap_or(job.stat.ctime);
         if failed_ms > self.latest_ms || self.latest_job.is_empty() {
             self.latest_ms = failed_ms;
             self.latest_job = job.id.to_string();
-            self.latest_message = label(job.error_message());
+            self.latest_message = message;
         }
     }
 }

@@ -77,6 +77,8 @@ pub struct JobPage {
 #[derive(Debug, Serialize)]
 pub struct JobIds {
     ids: Vec<String>,
+    /// The IDs of those jobs that are delayed by the backoff after a failed attempt.
+    in_backoff: Vec<String>,
     /// The highest czxid of the jobs' znodes. It is text, because JavaScript could round a number.
     zxid: String,
     /// The ID after which the next range starts, or `None` if all jobs have been examined.
@@ -117,13 +119,17 @@ impl Inspector<'_> {
     pub fn job_ids(&self, query: &JobQuery, after: Option<&str>) -> Result<JobIds, Error> {
         let selection = self.selection_of(query);
         let mut ids = Vec::new();
+        let mut in_backoff = Vec::new();
         let mut zxid = 0;
         let mut scan = RecordCursor::new(self, selection.places(), after, true);
-        while let Some((job, _)) = scan.next_match(&selection)? {
+        while let Some((job, state)) = scan.next_match(&selection)? {
             ids.push(job.id.to_string());
+            if state == JobState::Delayed && job.error_name().is_some() {
+                in_backoff.push(job.id.to_string());
+            }
             zxid = zxid.max(job.stat.czxid);
         }
-        Ok(JobIds { ids, zxid: zxid.to_string(), next: scan.finish()? })
+        Ok(JobIds { ids, in_backoff, zxid: zxid.to_string(), next: scan.finish()? })
     }
 
     /// Returns `true` if the user may read a job, the job matches `query`, and it has not moved to

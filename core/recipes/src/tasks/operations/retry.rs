@@ -8,6 +8,7 @@
 
 pub(crate) mod causes;
 pub(crate) mod exclusion;
+pub(crate) mod lost_inputs;
 mod stopping;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

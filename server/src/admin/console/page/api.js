@@ -6,6 +6,8 @@ const POLL_MS = 2000;
 const MAX_POLL_MS = 30_000;
 /** How long a change waits for the page to show its effect. */
 const MAX_RELOAD_MS = 1000;
+/** How long any request may take. The server gives up on a change after 15 s, and says so. */
+const MAX_REQUEST_MS = 20_000;
 /** Consoles under different path prefixes share one `sessionStorage`. */
 const STORAGE_KEY = `login ${import.meta.url}`;
 
@@ -92,35 +94,54 @@ export function logOut() {
 }
 
 /** Sends a request. If the server rejects it, the error has the HTTP `status`. */
-async function request(path, options = {}) {
+async function request(path, { signal, ...options } = {}) {
   const headers = authorization === null ? {} : { Authorization: authorization };
   const url = new URL(`api/${path}`, import.meta.url);
-  const reply = await fetch(url, { headers, ...options }).catch(() => {
-    throw new Error("The server cannot be reached.");
-  });
+  const timeout = AbortSignal.timeout(MAX_REQUEST_MS);
+  const unanswered = () => {
+    const reason = timeout.aborted ? "does not answer" : "cannot be reached";
+    throw new Error(`The server ${reason}.`);
+  };
+  const limited = signal ? AbortSignal.any([signal, timeout]) : timeout;
+  const reply = await fetch(url, { headers, ...options, signal: limited }).catch(unanswered);
   if (!reply.ok) {
     const { error = `The server returned HTTP ${reply.status}.` } = await reply
       .json()
       .catch(() => ({}));
     throw Object.assign(new Error(error), { status: reply.status });
   }
-  return reply.json();
+  return reply.json().catch(unanswered);
 }
+
+/** Returns `true` if the server has understood a request and refused it. */
+export const isRefusal = (error) => error.status < 500;
 
 export const get = (name, query = {}, signal = undefined) =>
   request(`${name}?${new URLSearchParams(query)}`, { signal });
 
-export const send = (name, body) => request(name, { method: "POST", body: JSON.stringify(body) });
+export const send = (name, body) =>
+  request(name, { method: "POST", body: JSON.stringify(body) }).catch((error) => {
+    if (error.status === undefined) {
+      error.message += " The change may or may not have been applied.";
+    }
+    throw error;
+  });
 
 export const reloadAll = () => Promise.all([...reloads].map((reload) => reload()));
 
 /** Sends a change, and then reloads everything that the page shows. */
 export async function post(name, body) {
-  try {
-    return await send(name, body);
-  } finally {
-    await Promise.race([reloadAll(), new Promise((wake) => setTimeout(wake, MAX_RELOAD_MS))]);
-  }
+  const reload = () =>
+    Promise.race([reloadAll(), new Promise((wake) => setTimeout(wake, MAX_RELOAD_MS))]);
+  const response = await send(name, body).catch(async (error) => {
+    // If the server is silent, a reload would only restart the time limits of the pending reads.
+    if (error.status !== undefined) {
+      await reload();
+    }
+    throw error;
+  });
+  await reload();
+  return response;
 }
 
 /** Applies a list of changes atomically. */
@@ -141,11 +162,11 @@ export const link = (view, path = "") =>
   `#${view}${encodeURI(path).replace(/[#?]/g, encodeURIComponent)}`;
 
 /**
- * A hook that polls `load` while the page is visible and returns its latest value or error. `load`
- * receives a signal that is aborted when its result is not needed any more, and a function that
- * shows a partial value until the first load is complete.
+ * A hook that polls `load` while the page is visible and returns its latest `value` or `error`, and
+ * the time `loadedMs` of that value. `load` receives a signal that is aborted when its result is
+ * not needed any more, and a function that shows a partial value until the first load is complete.
  */
-export function useLive(load, inputs) {
+export function useLive(load, inputs, { isOnce = false } = {}) {
   const [state, setState] = useState({});
   useEffect(() => {
     let timer;
@@ -160,25 +181,32 @@ export function useLive(load, inputs) {
       current = new AbortController();
       const { signal } = current;
       const began = performance.now();
+      let slowMs = 0;
       if (!document.hidden) {
-        const showPartial = (value) => hasLoaded || signal.aborted || setState({ value });
+        const loaded = (value) => ({ value, loadedMs: Date.now() });
+        const showPartial = (value) => hasLoaded || signal.aborted || setState(loaded(value));
         const next = await load(signal, showPartial).then(
-          (value) => ({ value }),
+          loaded,
           // The last value stays on the page unless the server has refused the request.
-          (error) => (error.status < 500 ? { error, value: undefined } : { error }),
+          (error) => (isRefusal(error) ? { error, value: undefined } : { error }),
         );
         if (signal.aborted) {
           return;
         }
         hasLoaded = true;
         setState((before) => ({ ...before, error: undefined, ...next }));
+        if (!next.error && isOnce) {
+          return;
+        }
+        // A slow query is repeated less often, so that an open page cannot keep the server busy.
+        slowMs = next.error ? 0 : Math.min(10 * (performance.now() - began), MAX_POLL_MS);
       }
-      // A slow query is repeated less often, so that an open page cannot keep the server busy.
-      const slowMs = Math.min(10 * (performance.now() - began), MAX_POLL_MS);
       timer = setTimeout(poll, Math.max(POLL_MS, slowMs));
     };
     void poll();
-    reloads.add(poll);
+    if (!isOnce) {
+      reloads.add(poll);
+    }
     return () => {
       reloads.delete(poll);
       stop();
@@ -186,3 +214,6 @@ export function useLive(load, inputs) {
   }, inputs);
   return state;
 }
+
+/** A hook like `useLive` that repeats `load` only until it has succeeded. */
+export const useOnce = (load) => useLive(load, [], { isOnce: true });

@@ -1,9 +1,11 @@
 // The console's entry point, which renders the navigation, the login form and the selected view.
 
 import { checkLogin, currentUser, link, logInAndStore, storedLogin, useLive } from "./api.js";
+import { keepFocus } from "./focus.js";
 import { Holders } from "./holders/list.js";
 import { Login, LoginPage } from "./login.js";
 import { html, render, useEffect, useState } from "./preact.js";
+import { ignoreRepeatedPresses } from "./presses.js";
 import { Charts, Servers, Sessions } from "./servers.js";
 import { Start } from "./start.js";
 import { Jobs } from "./tasks/queues.js";
@@ -93,4 +95,6 @@ function Page() {
     </main>`;
 }
 
+ignoreRepeatedPresses();
+keepFocus();
 render(html`<${Page} />`, document.body);

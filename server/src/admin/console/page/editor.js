@@ -1,7 +1,9 @@
 // The forms that set, create and delete znodes.
 
-import { bytes, child, encoded, write } from "./api.js";
+import { bytes, child, encoded, reloadAll, send, write } from "./api.js";
+import { useDraft } from "./drafts.js";
 import { html, useState } from "./preact.js";
+import { useBusy } from "./presses.js";
 
 /** Returns a znode's data as text, or `null` if a text area could not hold it unchanged. */
 function editableText({ data, stat }) {
@@ -15,68 +17,94 @@ function editableText({ data, stat }) {
   }
 }
 
-function DataForm({ znode, submit }) {
-  // A draft keeps the version that it was based on, so it cannot overwrite a later change.
-  const [draft, setDraft] = useState(null);
+function DataForm({ znode, draft, setDraft, isBusy, submit }) {
   const { path, stat } = znode;
   const text = draft?.text ?? editableText(znode);
-  const version = draft?.version ?? stat.version;
   if (text === null) {
     return html`<p class="quiet">
       The data cannot be edited here, because it is binary, too long or has carriage returns. Use
       ${" "}<code>pinfold set</code>.
     </p>`;
   }
-  const onSubmit = async (event) => {
-    if (await submit(event, { op: "set", path, data: encoded(text), version })) {
-      setDraft(null);
-    }
-  };
-  const onInput = (event) => setDraft({ text: event.target.value, version });
-  const isStale = version !== stat.version;
+  // A draft keeps the zxid that it was based on, so it cannot overwrite a later change.
+  const mzxid = draft?.mzxid ?? stat.mzxid;
+  const isStale = mzxid !== stat.mzxid && !isBusy;
+  const onInput = (event) => setDraft({ text: event.target.value, mzxid });
+  const onSubmit = submit(async () => {
+    await write([{ op: "set", path, data: encoded(text), version: stat.version }]);
+    setDraft(null);
+    return "The data was set.";
+  });
+  const warning = html`<p role="alert">The znode has changed since you began to edit it.</p>`;
+  const discard = () => setDraft(null);
   return html`<form onSubmit=${onSubmit}>
-    <label>New data <textarea rows="6" value=${text} onInput=${onInput}></textarea></label>
-    ${isStale && html`<p role="alert">The znode has changed since you began to edit it.</p>`}
-    <button disabled=${!draft || isStale}>Set</button>${" "}
-    <button type="button" disabled=${!draft} onClick=${() => setDraft(null)}>Discard edits</button>
+    <label>
+      New data <textarea rows="6" value=${text} readonly=${isBusy} onInput=${onInput}></textarea>
+    </label>
+    <div>${isStale && warning}</div>
+    <button disabled=${!draft || isStale} aria-disabled=${isBusy}>Set</button>${" "}
+    <button type="button" disabled=${!draft} onClick=${discard}>Discard edits</button>
   </form>`;
 }
 
-export function Editor({ znode }) {
-  const [failure, setFailure] = useState("");
+function ChildForm({ path, draft, setDraft, isBusy, submit }) {
+  const { name, data } = { name: "", data: "", ...draft };
+  const edit = (field) => (event) => setDraft({ name, data, [field]: event.target.value });
+  const onSubmit = submit(async () => {
+    await write([{ op: "create", path: child(path, name), data: encoded(data) }]);
+    setDraft(null);
+    return `${child(path, name)} was created.`;
+  });
+  return html`<form onSubmit=${onSubmit}>
+    <p><label>
+      Child name <input required value=${name} readonly=${isBusy} onInput=${edit("name")} />
+    </label></p>
+    <label>
+      Child data
+      <textarea rows="2" value=${data} readonly=${isBusy} onInput=${edit("data")}></textarea>
+    </label>
+    <button aria-disabled=${isBusy}>Create</button>
+  </form>`;
+}
+
+/** Calls `onDeleted` before the page finds the deleted znode missing. */
+export function Editor({ znode, onDeleted }) {
   const { path, stat } = znode;
-  /** Applies one change, and returns whether it succeeded. */
-  const submit = async (event, change) => {
+  const [data, setData] = useDraft(`data of ${path}`);
+  const [newChild, setChild] = useDraft(`child of ${path}`);
+  const [isOpen, setOpen] = useState(Boolean(data ?? newChild));
+  const [{ success, failure }, setOutcome] = useState({});
+  const [isBusy, runAlone] = useBusy();
+  /** Returns a form's handler that calls `change`, and shows its text or its error. */
+  const submit = (change) => (event) => {
     event.preventDefault();
-    try {
-      await write([change]);
-      setFailure("");
-      return true;
-    } catch (error) {
-      setFailure(error.message);
-      return false;
-    }
+    void runAlone(async () => {
+      setOutcome({});
+      try {
+        setOutcome({ success: await change() });
+      } catch (error) {
+        setOutcome({ failure: error.message });
+      }
+    });
   };
-  const onCreate = async (event) => {
-    const form = event.target;
-    const { name, data } = Object.fromEntries(new FormData(form));
-    if (await submit(event, { op: "create", path: child(path, name), data: encoded(data) })) {
-      form.reset();
-    }
-  };
-  const onDelete = (event) => submit(event, { op: "delete", path, version: stat.version });
-  return html`<details>
+  const onDelete = submit(async () => {
+    await send("write", [{ op: "delete", path, version: stat.version }]);
+    setData(null);
+    setChild(null);
+    onDeleted();
+    void reloadAll();
+  });
+  return html`<details open=${isOpen} onToggle=${(event) => setOpen(event.target.open)}>
     <summary>Edit</summary>
-    ${failure && html`<p role="alert">${failure}</p>`}
-    <${DataForm} znode=${znode} submit=${submit} />
-    <form class="row" onSubmit=${onCreate}>
-      <label>Child name <input name="name" required /></label>
-      <label>Child data <input name="data" /></label>
-      <button>Create</button>
-    </form>
+    <${DataForm} draft=${data} setDraft=${setData} ...${{ znode, isBusy, submit }} />
+    <${ChildForm} draft=${newChild} setDraft=${setChild} ...${{ path, isBusy, submit }} />
     <form class="row" onSubmit=${onDelete}>
       <label><input type="checkbox" required /> Confirm deletion of ${path}</label>
-      <button class="danger">Delete</button>
+      <button class="danger" aria-disabled=${isBusy}>Delete</button>
     </form>
+    <div class="outcome">
+      <div role="status">${success && html`<p class="notice done">${success}</p>`}</div>
+      <div>${failure && html`<p class="notice failed" role="alert">${failure}</p>`}</div>
+    </div>
   </details>`;
 }

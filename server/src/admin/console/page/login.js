@@ -1,18 +1,21 @@
 // The login form, and the explanation of who can log in.
 
 import { currentUser, get, logIn, logOut, useLive } from "./api.js";
-import { html, useRef, useState } from "./preact.js";
+import { discardDrafts } from "./drafts.js";
+import { html, useRef } from "./preact.js";
+import { useBusy } from "./presses.js";
 
 const COMMAND = "pinfold acl / auth::cdrwa,world:anyone:cdrw --auth digest:admin:PASSWORD";
 
 /** Calls `onChange` after a login or logout, with the error if the login failed. */
 export function Login({ onChange }) {
   const field = useRef(null);
-  const [isBusy, setBusy] = useState(false);
+  const [isBusy, runAlone] = useBusy();
   const user = currentUser();
   if (user) {
     const onLogOut = () => {
       logOut();
+      discardDrafts();
       onChange();
     };
     return html`<div class="login">
@@ -20,16 +23,13 @@ export function Login({ onChange }) {
       <button onClick=${onLogOut}>Log out</button>
     </div>`;
   }
-  const onLogIn = async (event, credentials) => {
+  const onLogIn = (event, credentials) => {
     event.preventDefault();
-    setBusy(true);
-    const failure = await logIn(credentials).catch((error) => error);
-    setBusy(false);
-    onChange(failure);
+    void runAlone(async () => onChange(await logIn(credentials).catch((error) => error)));
   };
   const certificate = html`<button
     type="button"
-    disabled=${isBusy}
+    aria-disabled=${isBusy}
     onClick=${(event) => onLogIn(event, null)}
   >Use certificate</button>`;
   return html`<form class="login" onSubmit=${(event) => onLogIn(event, field.current.value)}>
@@ -41,7 +41,7 @@ export function Login({ onChange }) {
       autocomplete="off"
       required
     />
-    <button disabled=${isBusy}>Log in</button>
+    <button aria-disabled=${isBusy}>Log in</button>
     ${location.protocol === "https:" && certificate}
   </form>`;
 }

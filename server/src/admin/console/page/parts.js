@@ -1,5 +1,6 @@
 // Components that several views share.
 
+import { clock } from "./format.js";
 import { html, useLayoutEffect, useRef, useState } from "./preact.js";
 
 const MORE_ROWS = 100;
@@ -27,21 +28,31 @@ export function Table({ label, heads, rows, keys = [], empty = "None." }) {
   </div>`;
 }
 
-/** Renders a table with the first `firstRows` of `items`, and a button that shows more. */
+/**
+ * Renders a table with the first `firstRows` of `items`, and a button that shows more. After the
+ * first click in it, its rows keep their order, so that the next click cannot hit another row.
+ */
 export function ShortTable({ items, cells, keyOf, firstRows, ...table }) {
   const [limit, setLimit] = useState(firstRows);
-  const shown = items.slice(0, limit);
+  const order = useRef({ isFixed: false, ranks: new Map() }).current;
+  const rank = (item) => (order.isFixed && order.ranks.get(keyOf(item))) || order.ranks.size + 1;
+  const sorted = items.toSorted((left, right) => rank(left) - rank(right));
+  order.ranks = new Map(sorted.map((item, at) => [keyOf(item), at + 1]));
+  const fixOrder = () => {
+    order.isFixed = true;
+  };
+  const shown = sorted.slice(0, limit);
   const more = html`<p class="row more">
     <span class="quiet">${shown.length} of ${items.length}</span>
     <button onClick=${() => setLimit(limit + MORE_ROWS)}>Show more</button>
   </p>`;
-  return html`<div class="stacked">
+  return html`<div class="stacked" onClick=${fixOrder}>
     <${Table} rows=${shown.map(cells)} keys=${shown.map(keyOf)} ...${table} />
     ${items.length > limit && more}
   </div>`;
 }
 
-/** A modal dialog, which is open while it is rendered. The Escape key calls `onClose`. */
+/** A modal dialog, which is open while it is rendered. The Escape key only calls `onClose`. */
 export function Dialog({ title, onClose, children }) {
   const dialog = useRef(null);
   useLayoutEffect(() => {
@@ -50,7 +61,13 @@ export function Dialog({ title, onClose, children }) {
     // Closing returns the focus to the button that has opened the dialog.
     return () => element.close();
   }, []);
-  return html`<dialog ref=${dialog} aria-label=${title} onCancel=${onClose}>
+  const onCancel = (event) => {
+    event.preventDefault();
+    onClose();
+  };
+  // A browser closes the dialog in spite of `preventDefault` if Escape is pressed twice.
+  const reopen = ({ target }) => target.isConnected && target.showModal();
+  return html`<dialog ref=${dialog} aria-label=${title} onCancel=${onCancel} onClose=${reopen}>
     <h2>${title}</h2>${children}
   </dialog>`;
 }
@@ -64,10 +81,11 @@ export function Facts({ facts }) {
 export const badge = (tone, text) => html`<span class="badge ${tone}">${text}</span>`;
 
 /** Renders the state that `useLive` returns: its error, if any, and its value with `draw`. */
-export function Loaded({ state: { value, error }, draw }) {
+export function Loaded({ state: { value, error, loadedMs }, draw }) {
+  const age = value ? ` The page shows old data, from ${clock(loadedMs)}.` : "";
   // Without the wrapper, this version of Preact misplaces the siblings when the content changes.
   return html`<div>
-    ${error && html`<p class="notice failed" role="alert">${error.message}</p>`}
+    ${error && html`<p class="notice failed" role="alert">${error.message}${age}</p>`}
     <div>${value ? draw(value) : !error && html`<p class="quiet">Loading…</p>`}</div>
   </div>`;
 }

@@ -4,7 +4,8 @@ import { bytes, child, currentUser, get, link, text, useLive } from "./api.js";
 import { Editor } from "./editor.js";
 import { count, date, duration, plural, size } from "./format.js";
 import { indent, jsonError } from "./json.js";
-import { html, useState } from "./preact.js";
+import { Loaded } from "./parts.js";
+import { html, useEffect, useState } from "./preact.js";
 
 const LETTERS = ["r", "w", "c", "d", "a"];
 const FORMATS = ["text", "JSON", "hex"];
@@ -45,7 +46,7 @@ function format(data, form) {
 function Children({ path, after, selected }) {
   const { value, error } = useLive(() => get("children", { path, after }), [path, after]);
   const [more, setMore] = useState(false);
-  if (error) {
+  if (error && !value) {
     return html`<li role="alert">${error.message}</li>`;
   }
   const children = value?.children ?? [];
@@ -85,17 +86,8 @@ function Branch({ path, info, selected }) {
   </li>`;
 }
 
-function Znode({ path }) {
-  const [form, setForm] = useState("text");
-  const { value, error } = useLive(() => get("znode", { path }), [path]);
-  const { value: below } = useLive(() => get("children", { path }), [path]);
-  if (error) {
-    return html`<p role="alert">${error.message}</p>`;
-  }
-  if (!value || value.path !== path) {
-    return html`<p>...</p>`;
-  }
-  const { stat, acl, watchers } = value;
+function Details({ value, below, form, setForm, onDeleted }) {
+  const { path, stat, acl, watchers } = value;
   const data = bytes(value.data);
   const names = (below?.children ?? []).map((item) => item.name);
   const isBoard = QUEUE_ZNODES.every((name) => names.includes(name));
@@ -114,6 +106,7 @@ function Znode({ path }) {
     Owner: owner(value.owner ?? undefined) || "none",
     ...(watchers !== null && { "Watched by": `${plural(watchers, "client")} of this server` }),
   };
+  const editor = html`<${Editor} key=${stat.czxid} znode=${value} onDeleted=${onDeleted} />`;
   return html`<section class="card" aria-label="Znode">
     <h2>${path}</h2>
     ${isBoard && html`<p><a href=${link("board", path)}>View jobs</a></p>`}
@@ -126,14 +119,32 @@ function Znode({ path }) {
       const granted = LETTERS.filter((_, bit) => perms & (1 << bit)).join("");
       return html`<li><code>${scheme}:${id}:${granted}</code></li>`;
     })}</ul>
-    ${currentUser()?.may_write && html`<${Editor} key=${`${path} ${stat.czxid}`} znode=${value} />`}
+    ${currentUser()?.may_write && editor}
   </section>`;
+}
+
+/** Must be created anew when `path` changes. */
+function Znode({ path, ...rest }) {
+  const state = useLive((signal) => get("znode", { path }, signal), []);
+  const below = useLive((signal) => get("children", { path }, signal), []).value;
+  const draw = (value) => html`<${Details} ...${{ value, below, ...rest }} />`;
+  return html`<${Loaded} state=${state} draw=${draw} />`;
 }
 
 export function Tree(at) {
   const path = at.path || "/";
+  const [form, setForm] = useState("text");
+  const [deleted, setDeleted] = useState(null);
+  useEffect(() => setDeleted((last) => (last?.parent === path ? last : null)), [path]);
+  const onDeleted = () => {
+    const parent = path.slice(0, path.lastIndexOf("/")) || "/";
+    setDeleted({ path, parent });
+    location.replace(link("tree", parent));
+  };
+  const notice = deleted && html`<p class="notice done">${deleted.path} was deleted.</p>`;
+  const znode = html`<${Znode} key=${path} ...${{ path, form, setForm, onDeleted }} />`;
   return html`<div class="columns">
     <nav aria-label="Tree" class="card tree"><ul><${Branch} path="/" selected=${path} /></ul></nav>
-    <${Znode} path=${path} />
+    <div><div role="status">${notice}</div><div>${deleted?.path !== path && znode}</div></div>
   </div>`;
 }

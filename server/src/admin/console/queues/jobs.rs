@@ -72,6 +72,20 @@ pub(in crate::admin::console) fn job_ids(
     inspect(console, query, ids, |queue| Ok(json!(queue.job_ids(&filter, after)?)))
 }
 
+/// Returns a range of the jobs that have an input from the ID `first` to the ID `last`.
+pub(in crate::admin::console) fn dependents(
+    console: &Console,
+    query: &Query,
+    ids: &[Id],
+) -> Result<Value, HttpError> {
+    let first = parse_task_id(required(query, "first")?)?;
+    let last = parse_task_id(required(query, "last")?)?;
+    let after = optional(query, "after");
+    inspect(console, query, ids, |queue| {
+        Ok(json!(queue.dependents_of_range([&first, &last], after)?))
+    })
+}
+
 /// Returns the workflow of which a job is the root.
 pub(in crate::admin::console) fn workflow(
     console: &Console,

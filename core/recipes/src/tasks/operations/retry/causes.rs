@@ -143,6 +143,22 @@ impl Causes {
         hopeless
     }
 
+    /// Maps each dead task that can never succeed to a deleted task that it needs.
+    pub(crate) fn lost_inputs(&self) -> BTreeMap<CompactId, CompactId> {
+        let is_deleted =
+            |input: &CompactId| self.expired.contains(input) || self.discarded.contains(input);
+        let mut lost = BTreeMap::new();
+        for task in self.hopeless() {
+            let Some(letter) = self.letters.get(&task) else { continue };
+            let through = |input| self.discarded.get(input).or(lost.get(input)).copied();
+            let input = letter.inputs.iter().find_map(through);
+            if let Some(input) = input.or_else(|| letter.results.iter().copied().find(is_deleted)) {
+                lost.insert(task, input);
+            }
+        }
+        lost
+    }
+
     fn lacks_input(&self, letter: &Letter, hopeless: &BTreeSet<CompactId>) -> bool {
         letter.inputs.iter().any(|input| hopeless.contains(input))
             || letter

@@ -1,9 +1,11 @@
 // The buttons that change a queue. The server carries out each action with the task recipes.
 
-import { currentUser, post } from "../api.js";
+import { currentUser, post, useOnce } from "../api.js";
 import { plural } from "../format.js";
 import { Dialog } from "../parts.js";
 import { html, useState } from "../preact.js";
+import { useBusy } from "../presses.js";
+import { Dependents, listDependents } from "./dependents.js";
 import { jobLink } from "./place.js";
 import { UNFINISHED, UNSTARTED } from "./words.js";
 
@@ -58,44 +60,48 @@ export const perform = (request) =>
   );
 
 /** A button that is enabled only for a user who may write. */
-export function WriteButton({ text, label, isDanger, isDisabled, onPress }) {
-  // The second click of a double click would repeat the action, or undo a pause.
-  const onClick = (event) => event.detail <= 1 && onPress();
+export function WriteButton({ text, label, isDanger, isDisabled, isBusy, onPress }) {
   return html`<button
     type="button"
     class=${isDanger ? "danger" : undefined}
     aria-label=${label}
     disabled=${isDisabled || !currentUser()?.may_write}
-    onClick=${onClick}
+    aria-disabled=${isBusy}
+    onClick=${() => isBusy || onPress()}
   >${text}</button>`;
+}
+
+function Confirmation({ question, warning, request, onConfirm, onClose }) {
+  const { path, action, tasks: ids } = request;
+  const { value, error } = useOnce((signal) => listDependents({ path, action, ids }, signal));
+  return html`<${Dialog} title=${`${question}?`} onClose=${onClose}>
+    <p>${warning}</p>
+    <${Dependents} ids=${value} />
+    <${Errors} messages=${error ? [error.message] : []} />
+    <div class="row">
+      <button onClick=${onClose}>Go back</button>
+      <button class="primary danger" disabled=${!value} onClick=${onConfirm}>Confirm</button>
+    </div>
+  <//>`;
 }
 
 /** A button that sends `request`, and passes the response or the error to `onResult`. */
 export function ActionButton({ text, label, request, onResult, warning, isDisabled }) {
-  const [isBusy, setBusy] = useState(false);
+  const [isBusy, runAlone] = useBusy();
   // The request that is being confirmed. It must not change while the page updates itself.
   const [pending, setPending] = useState(null);
-  const send = async (body) => {
+  const send = (body) => {
     setPending(null);
-    setBusy(true);
-    const result = await perform(body);
-    setBusy(false);
-    onResult(result);
+    void runAlone(async () => onResult(await perform(body)));
   };
-  const confirmation = () => html`<${Dialog}
-    title=${`${pending.question}?`}
+  const confirmation = () => html`<${Confirmation}
+    ...${{ ...pending, warning }}
+    onConfirm=${() => send(pending.request)}
     onClose=${() => setPending(null)}
-  >
-    <p>${warning}</p>
-    <div class="row">
-      <button onClick=${() => setPending(null)}>Go back</button>
-      <button class="primary danger" onClick=${() => send(pending.request)}>Confirm</button>
-    </div>
-  <//>`;
+  />`;
   return html`<span><${WriteButton}
-      ...${{ text, label }}
+      ...${{ text, label, isDisabled, isBusy }}
       isDanger=${Boolean(warning)}
-      isDisabled=${isBusy || isDisabled}
       onPress=${() => (warning ? setPending({ request, question: label ?? text }) : send(request))}
     />${pending && confirmation()}</span>`;
 }

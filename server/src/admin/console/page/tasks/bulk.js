@@ -4,11 +4,12 @@
 // in batches, so the action ends even while jobs keep failing. The server skips a job that has
 // changed since the listing, which makes it safe to send a batch again.
 
-import { get, reloadAll, send } from "../api.js";
+import { get, isRefusal, reloadAll, send, useOnce } from "../api.js";
 import { count, plural } from "../format.js";
 import { Dialog, Facts } from "../parts.js";
 import { html, useEffect, useRef, useState } from "../preact.js";
 import { describeAction, describeCounts, Errors, JOB_ACTIONS, WriteButton } from "./actions.js";
+import { Dependents, listDependents } from "./dependents.js";
 import { describeFilter } from "./place.js";
 
 /** The maximum number of jobs that the server accepts in one request. */
@@ -16,25 +17,31 @@ const BATCH = 100;
 const NOT_FOUND = 404;
 /** The actions that keep jobs from running. */
 const STOPPING = ["cancel", "purge"];
+const NO_PROGRESS = { sent: 0, changed: 0, skipped: 0, unknown: 0, isReplyLost: false, errors: [] };
 
-/** Returns the IDs of the matching jobs, and the zxid of their latest move. */
+/**
+ * Returns the `ids` of the matching jobs, those of them that are `inBackoff`, their `dependents`,
+ * and the `zxid` of their latest move.
+ */
 async function listJobs({ path, action, filter }, signal, onProgress) {
   const ranges = [];
   let latest = 0n;
-  for (let after = "", found = 0; ; ) {
-    const { ids, next, zxid } = await get("job-ids", { path, ...filter, after }, signal);
-    ranges.push(ids);
-    latest = BigInt(zxid) > latest ? BigInt(zxid) : latest;
-    if (next === null) {
-      // Stopping the newest jobs first keeps dependents from failing because of their inputs.
-      return {
-        ids: STOPPING.includes(action) ? ranges.flat() : ranges.flat().reverse(),
-        zxid: `${latest}`,
-      };
-    }
-    [after, found] = [next, found + ids.length];
-    onProgress(found);
+  for (let after = "", found = 0; after !== null; ) {
+    const range = await get("job-ids", { path, ...filter, after }, signal);
+    ranges.push(range);
+    latest = BigInt(range.zxid) > latest ? BigInt(range.zxid) : latest;
+    [after, found] = [range.next, found + range.ids.length];
+    onProgress({ found });
   }
+  // Stopping the newest jobs first keeps dependents from failing because of their inputs.
+  const ordered = (newest) => (STOPPING.includes(action) ? newest : newest.reverse());
+  const ids = ordered(ranges.flatMap((range) => range.ids));
+  return {
+    ids,
+    inBackoff: ordered(ranges.flatMap((range) => range.in_backoff)),
+    dependents: await listDependents({ path, action, ids }, signal),
+    zxid: `${latest}`,
+  };
 }
 
 /** Sends the batch at `progress.sent`, and returns the progress after it. */
@@ -45,54 +52,51 @@ async function sendBatch({ path, action, filter }, { ids, zxid }, progress) {
   const { outcomes } = await send("queue-action", { path, action, tasks, selection });
   const changed = outcomes.filter(({ error }) => !error).length;
   const errors = outcomes.filter(({ error, status }) => error && status !== NOT_FOUND);
+  // If the batch was sent before, this action may itself have changed the jobs that it now skips.
+  const kind = progress.isReplyLost ? "unknown" : "skipped";
   return {
+    ...progress,
     sent: progress.sent + tasks.length,
     changed: progress.changed + changed,
-    skipped: progress.skipped + tasks.length - changed - errors.length,
+    [kind]: progress[kind] + tasks.length - changed - errors.length,
+    isReplyLost: false,
     errors: progress.errors.concat(errors.map(({ error }) => error)),
   };
 }
 
-/** A hook that runs a bulk action. Its `phase` is listing, ready, running, stopped or finished. */
+/** A hook that runs a bulk action. Its `phase` is asking, running, stopped or finished. */
 function useBulk(bulk) {
-  const progress = { sent: 0, changed: 0, skipped: 0, errors: [] };
-  const [state, setState] = useState({ phase: "listing", found: 0, progress });
-  const update = (changes) => setState((before) => ({ ...before, ...changes }));
+  const [state, setState] = useState({ phase: "asking", progress: NO_PROGRESS });
   const control = useRef(null);
-  const restart = () => {
+  const stop = () => control.current?.abort();
+  useEffect(() => stop, []);
+  const run = async (list) => {
     control.current = new AbortController();
-    return control.current.signal;
-  };
-  const stop = () => control.current.abort();
-  useEffect(() => {
-    listJobs(bulk, restart(), (found) => update({ found })).then(
-      (list) => update({ phase: "ready", list }),
-      (error) => update({ error }),
-    );
-    return stop;
-  }, []);
-  const run = async () => {
-    const signal = restart();
+    const { signal } = control.current;
     addEventListener("beforeunload", (event) => event.preventDefault(), { signal });
-    update({ phase: "running", error: null });
-    let current = state.progress;
+    let { progress } = state;
+    let error = null;
     try {
-      while (current.sent < state.list.ids.length && !signal.aborted) {
-        current = await sendBatch(bulk, state.list, current);
-        update({ progress: current });
+      while (progress.sent < list.ids.length && !signal.aborted) {
+        setState({ phase: "running", progress });
+        progress = await sendBatch(bulk, list, progress);
       }
-    } catch (error) {
-      update({ error });
+    } catch (failure) {
+      error = failure;
+      progress = { ...progress, isReplyLost: progress.isReplyLost || !isRefusal(failure) };
     }
     stop();
-    update({ phase: current.sent < state.list.ids.length ? "stopped" : "finished" });
+    setState({ phase: progress.sent < list.ids.length ? "stopped" : "finished", progress, error });
     void reloadAll();
   };
   return { ...state, run, stop };
 }
 
-function Progress({ action, phase, progress: { sent, changed, skipped }, size }) {
-  const summary = describeCounts(action, changed, skipped);
+function Progress({ action, phase, progress: { sent, changed, skipped, unknown }, size }) {
+  const lost =
+    ` A reply was lost, so ${plural(unknown, "more job")} may have been ` +
+    `${JOB_ACTIONS[action].past} too.`;
+  const summary = describeCounts(action, changed, skipped) + (unknown > 0 ? lost : "");
   const outcome = {
     stopped: `Stopped with ${plural(size - sent, "job")} left. ${summary}`,
     finished: summary,
@@ -104,33 +108,64 @@ function Progress({ action, phase, progress: { sent, changed, skipped }, size })
     <p role="status">${outcome[phase] ?? "Keep this tab open until the end."}</p>`;
 }
 
+/**
+ * A hook that returns the `ids` on which the action runs. **Run now** leaves out the jobs that are
+ * delayed on purpose if others are in a backoff, and `choice` lets the user change that.
+ */
+function useChoice(action, { ids = [], inBackoff = [] }) {
+  const [isChecked, setChecked] = useState(null);
+  const planned = ids.length - inBackoff.length;
+  if (action !== "run_now" || planned === 0) {
+    return { ids };
+  }
+  const isIncluded = isChecked ?? inBackoff.length === 0;
+  const onChange = (event) => setChecked(event.target.checked);
+  const choice = html`<p>In a backoff after a failure: ${plural(inBackoff.length, "job")}.</p>
+    <p><label>
+      <input type="checkbox" checked=${isIncluded} onChange=${onChange} />
+      ${" "}Include ${plural(planned, "job")} with a delay that no failure has caused
+    </label></p>`;
+  return { ids: isIncluded ? ids : inBackoff, choice };
+}
+
 export function BulkDialog({ bulk, onClose }) {
   const { action, filter, path } = bulk;
-  const { phase, found, list, progress, error, run, stop } = useBulk(bulk);
+  const listing = useOnce((...rest) => listJobs(bulk, ...rest));
+  const list = listing.value ?? { found: 0 };
+  const { ids, choice } = useChoice(action, list);
+  const { phase, progress, error = listing.error, run, stop } = useBulk(bulk);
   const { effect, warning } = JOB_ACTIONS[action];
-  const size = list?.ids.length ?? 0;
-  const jobs = list ? plural(size, "job") : "jobs";
-  const isAsking = phase === "listing" || phase === "ready";
+  const size = ids.length;
+  const jobs = list.ids ? plural(size, "job") : "jobs";
+  const start = () => run({ ids, zxid: list.zxid });
   const button = (text, onClick, kind = "", disabled = false) =>
     html`<button class=${kind} ...${{ key: text, disabled, onClick }}>${text}</button>`;
-  const confirm = button("Confirm", run, warning ? "primary danger" : "primary", size === 0);
   const buttons = {
+    asking: [
+      button("Go back", onClose),
+      button("Confirm", start, warning ? "primary danger" : "primary", size === 0),
+    ],
     running: [button("Stop", stop)],
-    stopped: [button("Close", onClose), button("Continue", run, "primary")],
+    stopped: [button("Close", onClose), button("Continue", start, "primary")],
     finished: [button("Close", onClose)],
   };
-  const note = list ? (warning ?? effect) : `Counting… ${count(found)} so far.`;
-  const body = isAsking
-    ? html`<p>${!error && (list && size === 0 ? "No job matches any more." : note)}</p>`
-    : html`<${Progress} ...${{ action, phase, progress, size }} />`;
+  const describeList = () =>
+    list.ids.length > 0 ? (warning ?? effect) : "No job matches any more.";
+  const question = () => html`<p>
+      ${list.ids ? describeList() : `Counting… ${count(list.found)} so far.`}
+    </p>
+    <div>${choice}</div>
+    <${Dependents} ids=${list.dependents} />`;
+  const report = html`<${Progress} ...${{ action, phase, progress, size }} />`;
+  const isAsking = phase === "asking";
   return html`<${Dialog}
     title=${`${describeAction(action, jobs)}${isAsking ? "?" : ""}`}
-    onClose=${onClose}
+    onClose=${phase === "running" ? stop : onClose}
   >
     <${Facts} facts=${{ Queue: path, ...describeFilter(filter) }} />
-    <div>${body}</div>
+    <div>${isAsking ? question() : report}</div>
     <${Errors} messages=${[...(error ? [error.message] : []), ...progress.errors]} />
-    <div class="row">${buttons[phase] ?? [button("Go back", onClose), confirm]}</div>
+    <div class="row">${buttons[phase]}</div>
   <//>`;
 }
 

@@ -3,6 +3,7 @@
 import { count, duration } from "../format.js";
 import { badge, Dialog } from "../parts.js";
 import { html, useState } from "../preact.js";
+import { useBusy } from "../presses.js";
 import { ActionButton, Errors, perform, WriteButton } from "./actions.js";
 
 const NO_CONTROL = { is_paused: false, limit: {} };
@@ -33,10 +34,12 @@ export function PauseButton({ path, task, control, text = "", onResult }) {
 function LimitDialog({ path, task, limit, onClose }) {
   const [error, setError] = useState(null);
   const [values, setValues] = useState({ ...limit, period_s: (limit.period_ms ?? 60_000) / 1000 });
-  const save = async (terms) => {
-    const result = await perform({ path, action: "limit_task", name: task, ...terms });
-    return result.error ? setError(result.error) : onClose();
-  };
+  const [isBusy, runAlone] = useBusy();
+  const save = (terms) =>
+    runAlone(async () => {
+      const result = await perform({ path, action: "limit_task", name: task, ...terms });
+      return result.error ? setError(result.error) : onClose();
+    });
   const onSubmit = (event) => {
     event.preventDefault();
     const [running, starts] = [Number(values.max_running), Number(values.max_starts)];
@@ -61,7 +64,7 @@ function LimitDialog({ path, task, limit, onClose }) {
       <div class="row">
         <button type="button" onClick=${onClose}>Go back</button>
         ${Object.keys(limit).length > 0 && remove}
-        <button class="primary">Save</button>
+        <button class="primary" aria-disabled=${isBusy}>Save</button>
       </div>
     </form>
   <//>`;

@@ -28,6 +28,7 @@ function mergeBy(entries, keyOf, merge) {
 const mergeTallies = (left, right) => ({
   ...(right.latest_ms > left.latest_ms ? right : left),
   counts: addCounts(left.counts, right.counts),
+  is_mixed: left.is_mixed || right.is_mixed || left.latest_message !== right.latest_message,
 });
 
 const mergeTasks = (left, right) => ({
@@ -88,7 +89,8 @@ export function useOverview(parameters) {
     hasAllFailures: others.value.isComplete,
     isComplete: others.value.isComplete && done.value?.isComplete,
   };
-  return { value, error: others.error ?? done.error };
+  const { error, loadedMs } = others.error ? others : done;
+  return { value, error, loadedMs: loadedMs ?? others.loadedMs };
 }
 
 /** Renders a number of jobs in one state as a link. `scope` ends its label. */

@@ -16,7 +16,7 @@ export const failureRows = (path, { failures, now }) =>
   failures.flatMap(({ task, error, messages, ...all }) =>
     (messages ?? [all]).map(({ pattern, ...tally }) => {
       const filter = { task, error, ...(messages && { message: pattern }) };
-      return { path, now, filter, isMixed: !messages, ...tally };
+      return { path, now, filter, ...tally };
     }),
   );
 
@@ -26,14 +26,13 @@ function describeError({
   filter: { error },
   latest_message: text,
   latest_job: job,
-  isMixed,
+  is_mixed: isMixed,
 }) {
   const type = Object.hasOwn(CAUSES, error) ? CAUSES[error] : error;
   const message = text.startsWith(`${error}:`) ? text.slice(error.length + 1) : text;
   return html`<a class="error" href=${queueLink(path, { job })} title=${text}>
     <strong>${type}</strong> <span>${message === type ? "" : message}</span>
-    ${isMixed && html` <small>and other messages</small>`}
-  </a>`;
+  </a>${isMixed && html`<small>and other messages</small>`}`;
 }
 
 function actions({ path, filter, counts }, controls, { onBulk, onResult }) {

@@ -1,6 +1,6 @@
 // The page of one job.
 
-import { get, link, useLive } from "../api.js";
+import { get, link, useLive, useOnce } from "../api.js";
 import { date, duration, relative } from "../format.js";
 import { LoginHint } from "../login.js";
 import { Facts, Loaded, Table } from "../parts.js";
@@ -148,4 +148,34 @@ export function Job({ path, id, result, handlers: { onResult } }) {
       ${job && controls()}
     </div>
     ${!isRemoved && content}`;
+}
+
+/** The number of digits at the end of an ID that count the jobs. Any before them are a prefix. */
+const COUNTER_DIGITS = 10;
+
+/** Returns the ID that ends with `number`. Without a short one, the newest job gives the prefix. */
+async function completeId(path, number, signal) {
+  const digits = number.padStart(COUNTER_DIGITS, "0");
+  const id = `t-${digits}`;
+  try {
+    await get("task", { path, id }, signal);
+    return id;
+  } catch (error) {
+    if (error.status !== 404) {
+      throw error;
+    }
+  }
+  const [newest] = (await get("jobs", { path, order: "newest" }, signal)).jobs;
+  return newest && digits.length === COUNTER_DIGITS
+    ? newest.id.slice(0, -COUNTER_DIGITS) + digits
+    : id;
+}
+
+/** Leads from the end of an ID, such as `12` for `t-0000000012`, to the page of its job. */
+export function JobByNumber({ path, id: number }) {
+  const state = useOnce(async (signal) => {
+    location.replace(queueLink(path, { job: await completeId(path, number, signal) }));
+  });
+  return html`<div class="title"><${Trail} path=${path} /><h1>t-${number}</h1></div>
+    <${Loaded} state=${state} />`;
 }

@@ -93,11 +93,16 @@ function Actions({ path, tab, filter, overview, selected, handlers: { onBulk, on
   return html`<div class="row">${actionsOf(tab).map(button)}</div>`;
 }
 
-function Filters({ at, filter, order, overview }) {
+function Filters({ at, filter, order, taskNames }) {
   const change = (changes) => {
     location.hash = changedLink(at, changes);
   };
-  const names = overview?.tasks.map(({ task }) => task).sort() ?? [];
+  const names = [null, ...[...taskNames].sort()];
+  const option = (
+    name,
+  ) => html`<option key=${JSON.stringify(name)} selected=${name === (filter.task ?? null)}>
+    ${name === null ? "All tasks" : name || "unnamed"}
+  </option>`;
   const chip = ([name, value]) => html`<a
     key=${name}
     class="chip"
@@ -106,11 +111,8 @@ function Filters({ at, filter, order, overview }) {
   ><span class="line">${name}: <strong>${value}</strong></span> ×</a>`;
   const taskChoice = html`<select
     aria-label="Task"
-    onChange=${({ target }) => change({ task: target.value })}
-  >
-    <option disabled selected>All tasks</option>
-    ${names.map((name) => html`<option key=${name} value=${name}>${name || "unnamed"}</option>`)}
-  </select>`;
+    onChange=${({ target }) => change({ task: names[target.selectedIndex] })}
+  >${names.map(option)}</select>`;
   return html`<div class="row">
     <select
       aria-label="Order"
@@ -120,12 +122,12 @@ function Filters({ at, filter, order, overview }) {
       <option value="newest">Newest first</option>
       <option value="oldest">Oldest first</option>
     </select>
-    ${filter.task === undefined && taskChoice}
+    ${taskChoice}
     ${Object.entries(describeFilter(filter)).map(chip)}
   </div>`;
 }
 
-function JobTable({ at, tab, filter, overview, handlers }) {
+function JobTable({ at, tab, filter, overview, taskNames, handlers }) {
   const { path, query } = at;
   const order = query.get("order") ?? (UNSTARTED.includes(tab) ? "oldest" : "newest");
   const parameters = {
@@ -170,17 +172,23 @@ function JobTable({ at, tab, filter, overview, handlers }) {
     <${Pager} at=${at} next=${next} />`;
   const selected = jobs.filter((job) => checked.includes(job.id));
   return html`<div class="toolbar">
-      <${Filters} ...${{ at, filter, order, overview }} />
+      <${Filters} ...${{ at, filter, order, taskNames }} />
       <${Actions} ...${{ path, tab, filter, overview, selected, handlers }} />
     </div>
     <${Loaded} state=${state} draw=${draw} />`;
 }
 
 /** Must be created anew when the filter changes. */
-export function JobList({ at, tab, controls, handlers }) {
+export function JobList({ at, tab, controls, taskNames, handlers }) {
   const [{ path }, filter] = [at, filterOf(at)];
   const overview = useOverview({ path, ...filter }).value;
   const { task } = filter;
+  for (const { task: name } of [
+    ...(overview?.tasks ?? []),
+    ...("task" in filter ? [filter] : []),
+  ]) {
+    taskNames.add(name);
+  }
   const choice = ([name, title]) => {
     const size = overview && total(overview.counts, name === "all" ? undefined : [name]);
     return html`<a
@@ -200,5 +208,7 @@ export function JobList({ at, tab, controls, handlers }) {
     <nav class="states" aria-label="States">
       ${Object.entries({ all: "All", ...STATES }).map(choice)} <${Counting} overview=${overview} />
     </nav>
-    <div><${JobTable} key=${`${at.query}`} ...${{ at, tab, filter, overview, handlers }} /></div>`;
+    <div>
+      <${JobTable} key=${`${at.query}`} ...${{ at, tab, filter, overview, taskNames, handlers }} />
+    </div>`;
 }

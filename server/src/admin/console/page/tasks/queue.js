@@ -4,7 +4,7 @@ import { get, useLive } from "../api.js";
 import { count } from "../format.js";
 import { LoginHint } from "../login.js";
 import { badge, Loaded } from "../parts.js";
-import { html, useEffect, useState } from "../preact.js";
+import { html, useEffect, useRef, useState } from "../preact.js";
 import { ActionButton } from "./actions.js";
 import { chartMinutes } from "./activity.js";
 import { JobList } from "./list.js";
@@ -43,7 +43,7 @@ function Search({ at, isList }) {
     const digits = form.scope === "" && /^t-(\d+)$/.exec(text)?.[1];
     const changes = { search: text || null, in: (text && form.scope) || null };
     location.hash = digits
-      ? queueLink(at.path, { job: `t-${digits.padStart(10, "0")}` })
+      ? queueLink(at.path, { number: digits })
       : changedLink(at, isList ? changes : { tab: "all", ...changes });
   };
   const edit = (name) => (event) => setForm((it) => ({ ...it, [name]: event.target.value }));
@@ -66,6 +66,8 @@ export function Queue({ at, handlers }) {
   const { path, query } = at;
   const minutes = chartMinutes(at);
   const state = useLive(() => get("queue", { path, minutes }), [path, minutes]);
+  // A list that is filtered by task counts no other task, but must still offer those it has seen.
+  const taskNames = useRef(new Set()).current;
   const tab = Object.hasOwn({ ...TABS, ...STATES }, query.get("tab"))
     ? query.get("tab")
     : "overview";
@@ -81,7 +83,9 @@ export function Queue({ at, handlers }) {
       <nav aria-label="Parts of the queue">${Object.entries(TABS).map(tabLink)}</nav>
       <${Search} at=${at} isList=${part === "all"} />
     </div>
-    <div><${Content} ...${{ key, at, tab, summary, chart, controls, handlers }} /></div>
+    <div>
+      <${Content} ...${{ key, at, tab, summary, chart, controls, taskNames, handlers }} />
+    </div>
     <${LoginHint} what="retry, cancel, pause or resume" />`;
   const status = () => html`${queueStatus(summary, states?.due ?? summary.waiting)}
     <div class="row">

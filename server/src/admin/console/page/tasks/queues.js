@@ -9,7 +9,7 @@ import { Activity, chartMinutes } from "./activity.js";
 import { BulkDialog } from "./bulk.js";
 import { counter, loadNotDone } from "./counts.js";
 import { Failures, failureRows } from "./failures.js";
-import { Job } from "./job.js";
+import { Job, JobByNumber } from "./job.js";
 import { Pager, pageStart, queueLink } from "./place.js";
 import { Queue, queueStatus } from "./queue.js";
 import { STATES } from "./words.js";
@@ -89,7 +89,12 @@ function QueueList({ at, handlers }) {
 }
 
 /** The pages that show one job, by the parameter that holds its ID. */
-const JOB_PAGES = { job: Job, workflow: Workflow, workflow_of: WorkflowSearch };
+const JOB_PAGES = {
+  job: Job,
+  number: JobByNumber,
+  workflow: Workflow,
+  workflow_of: WorkflowSearch,
+};
 
 export function Jobs({ path, query }) {
   // The dialog and the report live here, because an action can remove the row that started it.

@@ -36,9 +36,9 @@ export function Schedules({ at, summary, handlers: { onResult } }) {
       timing(schedule),
       taskName(schedule.function),
       html`<code class="line">${argumentPreview(schedule.function, schedule.payload)}</code>`,
-      relative(schedule.last_ms, now) || "never",
+      relative(schedule.last_ms, now) || html`<span class="nowrap">never</span>`,
       isPaused ? badge("waiting", "Paused") : relative(schedule.next_ms, now),
-      html`<span class="pair">
+      html`<span class="pair actions">
         ${button("Run now", "run_schedule")}
         ${isPaused ? button("Resume", "resume_schedule") : button("Pause", "pause_schedule")}
       </span>`,
@@ -47,13 +47,13 @@ export function Schedules({ at, summary, handlers: { onResult } }) {
   const warning = html`<p class="notice failed">Schedules need a master, but none is running.</p>`;
   const draw = ({ schedules, next, now_ms: now }) => html`
     ${schedules.length > 0 && summary.masters === 0 && warning}
-    <${Table}
+    <div class="stacked"><${Table}
       label="Schedules"
       heads=${HEADS}
       rows=${schedules.map((schedule) => row(schedule, now))}
       keys=${schedules.map((schedule) => schedule.name)}
       empty="The queue has no schedules."
-    />
+    /></div>
     <${Pager} at=${at} next=${next} />`;
   return html`<${Loaded} state=${state} draw=${draw} />`;
 }

@@ -41,21 +41,21 @@ export function Workers({ at, summary, handlers: { onResult } }) {
       worker.functions.map((name) => name || "unnamed").join(", "),
       worker.abilities.join(", "),
       relative(worker.since_ms, now),
-      html`<${ActionButton}
+      html`<span class="pair actions"><${ActionButton}
         text=${text}
         label=${`${text} ${worker.id}`}
         request=${{ path, action, name: worker.id }}
         onResult=${onResult}
-      />`,
+      /></span>`,
     ];
   };
-  const draw = ({ workers, next, now_ms: now }) => html`<${Table}
+  const draw = ({ workers, next, now_ms: now }) => html`<div class="stacked"><${Table}
       label="Workers"
       heads=${[...HEADS, "Actions"]}
       rows=${workers.map((worker) => row(worker, now))}
       keys=${workers.map((worker) => worker.id)}
       empty="No worker is registered."
-    />
+    /></div>
     <${Pager} at=${at} next=${next} />`;
   return html`<${Masters} summary=${summary} /><${Loaded} state=${state} draw=${draw} />`;
 }

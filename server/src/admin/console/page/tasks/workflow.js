@@ -1,10 +1,10 @@
 // The page of a workflow, which is a job together with everything that it waits for.
 
-import { get, useLive } from "../api.js";
+import { get, useLive, useOnce } from "../api.js";
 import { count, plural, relative } from "../format.js";
 import { LoginHint } from "../login.js";
 import { Dialog, Loaded, Table } from "../parts.js";
-import { html, useEffect, useState } from "../preact.js";
+import { html, useState } from "../preact.js";
 import { ActionButton, perform, WriteButton } from "./actions.js";
 import { StateBar, StateTiles, total } from "./counts.js";
 import { argumentCell, attempts, detailCell } from "./data.js";
@@ -138,17 +138,11 @@ export function Workflow({ path, id, handlers: { onResult } }) {
 
 /** Leads from any job to the page of its workflow, or offers a choice if it is in several. */
 export function WorkflowSearch({ path, id }) {
-  const [state, setState] = useState({});
   const linkTo = (root) => queueLink(path, { workflow: root.id });
-  useEffect(() => {
-    const control = new AbortController();
-    get("workflows", { path, id }, control.signal).then(
-      (value) =>
-        value.roots.length === 1 ? location.replace(linkTo(value.roots[0])) : setState({ value }),
-      (error) => setState({ error }),
-    );
-    return () => control.abort();
-  }, []);
+  const state = useOnce(async (signal) => {
+    const found = await get("workflows", { path, id }, signal);
+    return found.roots.length === 1 ? location.replace(linkTo(found.roots[0])) : found;
+  });
   const row = (root) => [
     html`<a class="id" href=${linkTo(root)}>${root.id}</a>`,
     taskName(root.function),

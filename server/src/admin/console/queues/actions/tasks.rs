@@ -4,7 +4,7 @@ use futures::future::join_all;
 use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::Acl;
-use pinfold_recipes::internal::inspect::{Inspector, JobSelection, JobState};
+use pinfold_recipes::internal::inspect::{Inspector, JobSelection, JobState, lost_inputs};
 use pinfold_recipes::{PurgeOptions, RetryOutcome, TaskId, TaskQueue};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -162,8 +162,7 @@ impl ActionRun<'_> {
         };
         let outcomes = match &self.request.action {
             QueueAction::Retry { .. } | QueueAction::RetryWorkflow { .. } => {
-                let retries = tasks.iter().zip(queue.retry_many(tasks).await);
-                retries.map(|(task, outcome)| report_retry(task, outcome)).collect()
+                self.retry(&client, &queue, tasks).await
             }
             QueueAction::Cancel { .. } => {
                 let reason = self.cancellation_reason();
@@ -190,6 +189,26 @@ impl ActionRun<'_> {
         // If closing fails, the session expires.
         let _ = client.close().await;
         outcomes
+    }
+
+    /// Retries `tasks`, except those that would fail again at once because an input was deleted.
+    async fn retry(
+        &self,
+        client: &Client,
+        queue: &TaskQueue,
+        tasks: &[TaskId],
+    ) -> Vec<TaskOutcome> {
+        // After an error, the retry repeats the same reads, and reports the error for each task.
+        let lost = lost_inputs(client, &self.request.path, tasks).await.unwrap_or_default();
+        let possible =
+            Vec::from_iter(tasks.iter().filter(|task| !lost.contains_key(*task)).cloned());
+        let mut retries = queue.retry_many(&possible).await.into_iter();
+        let outcome = |task: &TaskId| match lost.get(task) {
+            Some(input) => Ok(RetryOutcome::Refused(format!("it needs the deleted job {input}"))),
+            None => retries.next().unwrap_or(Ok(RetryOutcome::NotFailed)),
+        };
+        let outcomes = tasks.iter().zip(tasks.iter().map(outcome));
+        outcomes.map(|(task, outcome)| report_retry(task, outcome)).collect()
     }
 
     /// Reads the queue with the caller's permissions, on a blocking thread.
