@@ -97,17 +97,16 @@ def test_recipes_create_a_missing_chroot(hosts: str) -> None:
         pinfold.ensure_path(client, "/a")
 
 
-async def test_dangerous_layouts_are_logged_once(
+async def test_dangerous_layouts_are_refused_or_logged(
     hosts: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     path = f"/{uuid.uuid4()}"
     with pinfold.Client(hosts) as client:
         pinfold.Lock(client, path, layout=LockLayout.KAZOO).acquire()
-        for _ in range(3):
-            pinfold.Lock(client, path).acquire().release()
+        with pytest.raises(pinfold.InvalidArgumentError, match="use the layout kazoo"):
+            pinfold.Lock(client, path).acquire()
         pinfold.Lock(client, f"{path}-2", layout=LockLayout.KAZOO, remove_when_empty=True).acquire()
         await eventually(lambda: "remove_when_empty" in caplog.text)
-    assert sum(path in text and "use the layout kazoo" in text for text in caplog.messages) == 1
 
 
 def test_an_error_names_the_sibling_of_a_queue(hosts: str) -> None:

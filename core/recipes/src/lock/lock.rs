@@ -82,7 +82,9 @@ impl Lock {
     /// wait with `tokio::time::timeout`.
     ///
     /// # Errors
-    /// Returns an error if the server rejects a request, for example because the ACL denies access.
+    /// Returns `INVALID_ARGUMENT` if another layout or recipe is using the path. Also fails if the
+    /// server rejects a request, for example because the ACL denies access.
+    ///
     /// Returns the session's error if the session ends, in which case you can try again in a new
     /// session.
     pub async fn acquire(&self, data: Bytes) -> Result<Hold, Error> {

@@ -17,7 +17,7 @@ pub(crate) enum Mode {
 }
 
 /// A naming scheme for the znodes of contenders.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Naming {
     prefix: &'static str,
     exclusive: &'static str,
@@ -83,11 +83,11 @@ pub(crate) const KAZOO: Naming =
 
 /// The parsed name of a contender. Values sort in queue order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Ranked<'a> {
-    /// The priority digits, reversed so that the highest priority sorts first.
-    priority: Reverse<&'a str>,
-    sequence: &'a str,
-    pub(crate) name: &'a str,
+pub(crate) struct Ranked<N> {
+    /// The priority, reversed so that the highest sorts first.
+    priority: Reverse<u64>,
+    pub(crate) sequence: u64,
+    pub(crate) name: N,
     pub(crate) is_shared: bool,
 }
 
@@ -109,46 +109,52 @@ impl Naming {
 
     /// Parses `names` and returns them in queue order. Names that do not match the scheme are
     /// skipped.
-    pub(crate) fn ranked<'a>(&self, names: &'a [String]) -> Vec<Ranked<'a>> {
-        let mut ranked: Vec<_> = names.iter().filter_map(|name| self.parse(name)).collect();
+    pub(crate) fn ranked<'a>(&self, names: &'a [String]) -> Vec<Ranked<&'a str>> {
+        let mut ranked: Vec<_> =
+            names.iter().filter_map(|name| self.parse(name.as_str()).ok()).collect();
         ranked.sort_unstable();
         ranked
     }
 
     /// Returns `true` if `name` is that of a contender in this scheme.
     pub(crate) fn matches(&self, name: &str) -> bool {
-        self.parse(name).is_some()
+        self.parse(name).is_ok()
     }
 
-    fn parse<'a>(&self, name: &'a str) -> Option<Ranked<'a>> {
-        let index = name.len().checked_sub(10)?;
-        let name_prefix = name.get(..index)?;
-        let sequence = name.get(index..)?;
-        let (name_prefix, priority) = match self.priority {
-            Some(_) => {
-                let (name_prefix, priority) =
-                    name_prefix.split_at_checked(name_prefix.len().checked_sub(4)?)?;
-                (name_prefix, priority.strip_suffix('-')?)
+    /// Parses `name`, or returns it as the error if it does not match the scheme.
+    pub(crate) fn parse<N: AsRef<str>>(&self, name: N) -> Result<Ranked<N>, N> {
+        match self.parse_rank(name.as_ref()) {
+            Some(Ranked { priority, sequence, is_shared, .. }) => {
+                Ok(Ranked { priority, sequence, name, is_shared })
             }
-            None => (name_prefix, ""),
-        };
-        if !name_prefix.starts_with(self.prefix)
-            || !is_all_digits(sequence)
-            || !is_all_digits(priority)
-        {
+            None => Err(name),
+        }
+    }
+
+    fn parse_rank(&self, name: &str) -> Option<Ranked<()>> {
+        let (mut name_prefix, sequence) = split_number(name, 10)?;
+        let mut priority = 0;
+        if self.priority.is_some() {
+            (name_prefix, priority) = split_number(name_prefix.strip_suffix('-')?, 3)?;
+        }
+        // Comparing with an empty string is many times slower than testing for one.
+        if !self.prefix.is_empty() && !name_prefix.starts_with(self.prefix) {
             return None;
         }
-        let is_shared = self.shared.is_some_and(|tag| name_prefix.ends_with(tag));
-        let is_exclusive = |tag: &&str| name_prefix.ends_with(tag);
-        let is_known = is_shared
-            || is_exclusive(&self.exclusive)
-            || self.other_exclusive.as_ref().is_some_and(is_exclusive);
-        is_known.then_some(Ranked { priority: Reverse(priority), sequence, name, is_shared })
+        let has_tag = |tag: &str| name_prefix.ends_with(tag);
+        let is_shared = self.shared.is_some_and(has_tag);
+        let is_known =
+            is_shared || has_tag(self.exclusive) || self.other_exclusive.is_some_and(has_tag);
+        is_known.then_some(Ranked { priority: Reverse(priority), sequence, name: (), is_shared })
     }
 }
 
-fn is_all_digits(text: &str) -> bool {
-    text.bytes().all(|b| b.is_ascii_digit())
+/// Splits `text` before its last `digits` bytes, which must be a decimal number.
+fn split_number(text: &str, digits: usize) -> Option<(&str, u64)> {
+    let (rest, number) = text.split_at_checked(text.len().checked_sub(digits)?)?;
+    let append =
+        |value: u64, byte: u8| byte.is_ascii_digit().then(|| value * 10 + u64::from(byte - b'0'));
+    Some((rest, number.bytes().try_fold(0, append)?))
 }
 
 #[cfg(test)]

@@ -31,8 +31,10 @@ mod data {
 mod lock {
     mod barrier;
     mod election;
+    mod foreign;
     mod latency;
     mod lock;
+    mod long_queue;
     mod observer;
     mod removal;
     mod run;

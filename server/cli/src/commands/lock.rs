@@ -112,7 +112,7 @@ pub(crate) struct Elect {
     #[arg(long, default_value = "pinfold")]
     layout: ElectLayout,
     /// Sets this candidate's priority, from 0 to 999. Whenever there is no leader, the candidate
-    /// with the highest priority wins. Either all candidates or none must have a priority.
+    /// with the highest priority wins. The default counts as 0.
     #[arg(long, value_name = "NUMBER")]
     priority: Option<u16>,
     /// Deletes the election's znode when the last candidate leaves.

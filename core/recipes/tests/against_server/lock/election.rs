@@ -187,6 +187,35 @@ async fn highest_priority_is_elected_first() {
 }
 
 #[tokio::test]
+async fn candidate_without_a_priority_has_the_priority_0() {
+    let fixture = Fixture::start();
+    let path = fixture.root("election");
+    let election = LeaderElection::new(fixture.client().await, &path);
+    let leadership = election.campaign(Bytes::new()).await.unwrap();
+
+    // The first is already in the main queue when a candidate with a priority arrives.
+    let mut terms = tokio::task::JoinSet::new();
+    for (name, priority) in [("earlier", None), ("900", Some(900)), ("later", None), ("1", Some(1))]
+    {
+        let mut candidate = LeaderElection::new(fixture.client().await, &path);
+        if let Some(priority) = priority {
+            candidate = candidate.with_priority(priority);
+        }
+        terms.spawn(async move { (name, candidate.campaign(Bytes::from(name)).await.unwrap()) });
+        while election.candidates().await.unwrap().iter().all(|other| other.data != name) {}
+    }
+    leadership.resign().await.unwrap();
+
+    let mut order = Vec::new();
+    while let Some(elected) = terms.join_next().await {
+        let (name, term) = elected.unwrap();
+        order.push(name);
+        term.resign().await.unwrap();
+    }
+    assert_eq!((order.len(), &order[..2]), (4, &["900", "1"][..]));
+}
+
+#[tokio::test]
 async fn terms_continue_after_session_expiry() {
     let fixture = Fixture::start();
     let path = fixture.root("election");

@@ -261,7 +261,11 @@ impl User {
                     Some(LeaderElection::new(client, &path).campaign(data).await?.into())
                 }
                 Resource::RankedLeadership => {
-                    let election = LeaderElection::new(client, &path).with_priority(rank);
+                    let mut election = LeaderElection::new(client, &path);
+                    // A candidate without a priority moves between the election's two queues.
+                    if rank % 3 != 0 {
+                        election = election.with_priority(rank);
+                    }
                     Some(election.campaign(data).await?.into())
                 }
                 Resource::Name(name) => {

@@ -6,8 +6,8 @@ use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_proto::OpCode;
 use pinfold_proto::internal::SET_CLIENT_NAME;
 use pinfold_recipes::{
-    Group, LeaderElection, Lock, LockLayout, Master, MasterOptions, PartitionEvent, Partitioner,
-    ReadWriteLock, Semaphore, Worker, WorkerOptions, ensure_path,
+    Group, LeaderElection, Lock, Master, MasterOptions, PartitionEvent, Partitioner, ReadWriteLock,
+    Semaphore, Worker, WorkerOptions, ensure_path,
 };
 use pinfold_server::Server;
 use pinfold_system::internal::process_name;
@@ -178,10 +178,9 @@ async fn layouts_of_curator_and_kazoo_are_recognized() {
         let path = prefix.replace("UUID", UUID).replace("GUID", GUID);
         create(&client, &path, "", CreateMode::EphemeralSequential).await;
     }
-    // Clients of two layouts ignore each other, so both hold the lock.
-    let lock = |layout| Lock::new(client.clone(), "/two").with_layout(layout);
-    let _own = lock(LockLayout::Pinfold).acquire("".into()).await.unwrap();
-    let _foreign = lock(LockLayout::Curator).acquire("".into()).await.unwrap();
+    // Curator ignores the default layout, so both hold the lock.
+    let _own = Lock::new(client.clone(), "/two").acquire("".into()).await.unwrap();
+    create(&client, &format!("/two/_c_{UUID}-lock-"), "", CreateMode::EphemeralSequential).await;
 
     let expected = [
         json!(["/latch", "election", [true, false]]),
