@@ -205,7 +205,12 @@ class Client:
 @final
 class Guarded:
     """A method that calls ``on_error`` if it raises, even before its first line."""
-    def __new__(cls, method: Callable[..., Any], on_error: Callable[[Any], object]) -> Guarded: ...
+    def __new__(
+        cls,
+        method: Callable[..., Any],
+        on_error: Callable[[Any], object],
+        plain: Callable[..., Any],
+    ) -> Guarded: ...
     def __get__(self, instance: object, owner: type | None = None, /) -> Callable[..., Any]: ...
     def __call__(self, *args: Any, **kwargs: Any) -> Any: ...
 

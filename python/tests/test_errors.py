@@ -64,6 +64,23 @@ def test_errors_can_be_pickled() -> None:
     assert (str(copy), copy.path, copy.op_index) == ("no", "/a", 3)
 
 
+def test_a_native_error_equals_one_from_the_constructor() -> None:
+    with pinfold.Server() as server, pinfold.Client(server.address) as client:
+        with pytest.raises(pinfold.NoNodeError) as missing:
+            client.get("/none")
+        server.pause_link()
+        # This class also inherits from `OSError`, which stores its arguments differently.
+        with pytest.raises(pinfold.CallTimeoutError) as late:
+            client.get("/", timeout=0.01)
+        server.restore_link()
+
+    for error in (missing.value, late.value):
+        expected = type(error)(str(error), path=error.path, outcome=error.outcome)
+        expected.cause = None
+        for actual in (error, pickle.loads(pickle.dumps(error))):
+            assert (repr(actual), vars(actual)) == (repr(expected), vars(expected))
+
+
 def test_a_class_of_an_application_does_not_replace_ours() -> None:
     class Mine(pinfold.NoNodeError):
         pass

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from contextlib import closing
 from typing import Any
@@ -9,6 +10,7 @@ from typing import Any
 import pytest
 
 import pinfold
+import pinfold.asyncio
 
 
 @pytest.mark.parametrize(
@@ -56,3 +58,17 @@ def test_only_a_create_blames_the_parent(hosts: str) -> None:
     with pinfold.Client(f"{hosts}/absent") as client:
         with pytest.raises(pinfold.NoNodeError, match="the chroot does not exist"):
             client.create("/a")
+
+
+async def test_an_attempt_without_await_has_no_truth_value(hosts: str) -> None:
+    async with pinfold.asyncio.Client(hosts) as client:
+        attempt = pinfold.asyncio.Lock(client, "/lock").try_acquire()
+        with pytest.raises(TypeError, match="await"):
+            bool(attempt)
+        task = asyncio.create_task(attempt)
+        assert "pending" in repr(task)
+        assert await task
+
+        read = client.exists("/absent")
+        assert read
+        assert await read is None

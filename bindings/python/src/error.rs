@@ -1,29 +1,44 @@
 //! Converts errors to Python exceptions. The exception classes are defined in the Python package
 //! and generated from the API table.
+//!
+//! This module runs no bytecode. At exit, CPython before 3.14 ends a daemon thread that runs
+//! bytecode by unwinding its stack, which aborts the process if that stack has a frame of ours.
 
 use pinfold_glue::Error;
 use pinfold_glue::enumeration::name_of;
+use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
+use pyo3::types::{PyDict, PyType};
 
-/// The function `pinfold.errors.from_native`, which is imported when the first error occurs.
-static CONSTRUCTOR: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+/// The class `pinfold.errors.Error`.
+static BASE_CLASS: PyOnceLock<Py<PyType>> = PyOnceLock::new();
 
-/// Creates the Python exception object for `error`.
+/// Returns the base class of the exceptions. The module calls this function when it is loaded,
+/// because the first call imports, and an import runs bytecode.
+pub(crate) fn base_class(py: Python<'_>) -> PyResult<&Bound<'_, PyType>> {
+    BASE_CLASS.import(py, "pinfold.errors", "Error")
+}
+
+/// Creates the Python exception object for `error`, as `pinfold.errors.from_native` does.
 pub(crate) fn exception<'py>(py: Python<'py>, error: &Error) -> PyResult<Bound<'py, PyAny>> {
-    let constructor = CONSTRUCTOR.get_or_try_init(py, || {
-        PyResult::Ok(py.import("pinfold.errors")?.getattr("from_native")?.unbind())
-    })?;
-    let parts = (
-        error.code,
-        error.name,
-        &error.message,
-        &error.path,
-        name_of("outcome", error.outcome as i32),
-        error.op_index,
-        error.task_cause,
-    );
-    constructor.bind(py).call1(parts)
+    let base = base_class(py)?.as_any();
+    let classes = base.getattr(intern!(py, "_by_code"))?.cast_into::<PyDict>()?;
+    let known = classes.get_item(error.code)?;
+    let class = known.as_ref().unwrap_or(base);
+
+    let exception = class.call_method1(intern!(py, "__new__"), (class,))?;
+    exception.setattr(intern!(py, "args"), (&error.message,))?;
+    exception.setattr(intern!(py, "path"), &error.path)?;
+    exception.setattr(intern!(py, "outcome"), name_of("outcome", error.outcome as i32))?;
+    exception.setattr(intern!(py, "op_index"), error.op_index)?;
+    exception.setattr(intern!(py, "cause"), error.task_cause)?;
+    if known.is_none() {
+        // A newer server may know codes that the package does not.
+        exception.setattr(intern!(py, "code"), error.code)?;
+        exception.setattr(intern!(py, "name"), error.name)?;
+    }
+    Ok(exception)
 }
 
 /// Converts `error` to a `PyErr` that can be raised.

@@ -2,6 +2,9 @@
 //!
 //! Python runs pending signal handlers when it enters a function, before any `try` block. An
 //! `__exit__` method that is written in Python can therefore be skipped entirely.
+//!
+//! Only the main thread runs signal handlers. Other threads must not call the method from Rust,
+//! for the reason that `error` gives, so they get a plain function.
 
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
@@ -11,13 +14,32 @@ use pyo3::types::PyTuple;
 pub(crate) struct Guarded {
     method: Py<PyAny>,
     on_error: Py<PyAny>,
+    /// The same wrapper in Python, for all threads but the main thread.
+    plain: Py<PyAny>,
+    main_thread: u64,
+    /// `threading.get_ident` and `types.MethodType`. Importing them later would run bytecode.
+    get_ident: Py<PyAny>,
+    method_type: Py<PyAny>,
 }
 
 #[pymethods]
 impl Guarded {
     #[new]
-    fn new(method: Py<PyAny>, on_error: Py<PyAny>) -> Guarded {
-        Guarded { method, on_error }
+    fn new(
+        py: Python<'_>,
+        method: Py<PyAny>,
+        on_error: Py<PyAny>,
+        plain: Py<PyAny>,
+    ) -> PyResult<Guarded> {
+        let threading = py.import("threading")?;
+        Ok(Guarded {
+            method,
+            on_error,
+            plain,
+            main_thread: threading.call_method0("main_thread")?.getattr("ident")?.extract()?,
+            get_ident: threading.getattr("get_ident")?.unbind(),
+            method_type: py.import("types")?.getattr("MethodType")?.unbind(),
+        })
     }
 
     fn __get__<'py>(
@@ -25,9 +47,14 @@ impl Guarded {
         instance: Option<Bound<'py, PyAny>>,
         _owner: Option<Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        static METHOD_TYPE: pyo3::sync::PyOnceLock<Py<PyAny>> = pyo3::sync::PyOnceLock::new();
-        let Some(instance) = instance else { return Ok(this.into_any()) };
-        METHOD_TYPE.import(this.py(), "types", "MethodType")?.call1((this, instance))
+        let (py, guarded) = (this.py(), this.get());
+        let thread: u64 = guarded.get_ident.bind(py).call0()?.extract()?;
+        let function =
+            if thread == guarded.main_thread { this.as_any() } else { guarded.plain.bind(py) };
+        match instance {
+            Some(instance) => guarded.method_type.bind(py).call1((function, instance)),
+            None => Ok(function.clone()),
+        }
     }
 
     #[pyo3(signature = (*arguments))]

@@ -38,6 +38,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[pymodule(gil_used = false)]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    error::base_class(module.py())?;
     module.add_class::<client::Call>()?;
     module.add_class::<client::Client>()?;
     module.add_class::<guarded::Guarded>()?;

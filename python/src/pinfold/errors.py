@@ -64,7 +64,7 @@ def from_native(
     op_index: int | None,
     cause: str | None = None,
 ) -> Error:
-    """Makes the exception for an error of the native module. Called by that module."""
+    """Makes the exception for an error's fields, as the native module does without bytecode."""
     cls = Error._by_code.get(code, Error)
     error = cls(message, path=path, outcome=outcome, op_index=op_index)
     error.cause = cause

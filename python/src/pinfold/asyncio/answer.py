@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, TypeVar
 
@@ -27,6 +28,15 @@ class _Pending(asyncio.Future[T]):
         if self._native is not None and not self.done():
             self._native.report_timeout(self._ticket)
         return super().cancel(msg)
+
+    def __bool__(self) -> bool:
+        # Libraries test futures with `if`, so only a resource that no task has awaited refuses.
+        # The `repr` of a task also tests its coroutine, which may not have started yet.
+        if not self.is_won or self._waiter_count > 0 or self.cancelled():
+            return True
+        if sys._getframe(1).f_globals.get("__name__", "").startswith("asyncio."):
+            return True
+        raise TypeError("this call of the asyncio client has no truth value; await it first")
 
     def __await__(self) -> Generator[Any, None, T]:
         return self._await_resource() if self.is_won else super().__await__()
