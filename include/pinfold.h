@@ -1269,7 +1269,7 @@ typedef struct pinfold_election_options_t {
      * application's own handler, if there is one.
      */
     int32_t stop_on_signals;
-    /** Nonzero if the candidate has a `priority`. Either all candidates or none must have one. */
+    /** Nonzero if the candidate has a `priority`. Without one, it has the priority 0. */
     int32_t has_priority;
     /** The priority, from 0 to 999. The highest one wins when leadership becomes vacant. */
     uint32_t priority;
@@ -1759,6 +1759,9 @@ pinfold_status_t pinfold_client_connect(const pinfold_client_options_t *options,
  * Starts closing the client and returns immediately. The session's ephemeral znodes are deleted,
  * running recipes end, and every pending operation completes. No callbacks run after that.
  *
+ * The work of `pinfold_election_run` or `pinfold_partitioner_run` keeps its hold until it returns.
+ * If that takes over a second, the session ends later, with the work or after its timeout.
+ *
  * Each task that the application has received and not settled uses up an attempt. To return such
  * tasks without using one, call `pinfold_worker_stop` or `pinfold_claim_release` first.
  *
@@ -1865,10 +1868,10 @@ pinfold_status_t pinfold_client_poll(pinfold_client_t *client, size_t max, size_
  * - The process still leads: it resigns, and this call returns the status of `lead`.
  *
  * Errors: `PINFOLD_ERR_SESSION_EXPIRED` if the session expires and the client does not have
- * `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed, which resigns without waiting for
- * `lead`. `PINFOLD_ERR_NO_AUTH`. `PINFOLD_ERR_INVALID_ARGUMENT` if `lead` is NULL or an option is
- * invalid. `PINFOLD_ERR_INVALID_CALLBACK` if `lead` throws. `PINFOLD_ERR_WOULD_DEADLOCK` in a
- * callback of `client`.
+ * `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed. `PINFOLD_ERR_NO_AUTH`.
+ * `PINFOLD_ERR_INVALID_ARGUMENT` if `lead` is NULL, an option is invalid, or another layout or
+ * recipe is using `path`. `PINFOLD_ERR_INVALID_CALLBACK` if `lead` throws.
+ * `PINFOLD_ERR_WOULD_DEADLOCK` in a callback of `client`.
  */
 pinfold_status_t pinfold_election_run(pinfold_client_t *client,
                                       const char *path,
@@ -1923,8 +1926,8 @@ int32_t pinfold_term_wait_lost(const pinfold_term_t *term, int64_t timeout_ms);
  *   status. `pinfold_last_message` then names the item.
  *
  * Errors: `PINFOLD_ERR_SESSION_EXPIRED` if the session expires and the client does not have
- * `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed, which releases the items without
- * waiting for `work`. `PINFOLD_ERR_CLAIM_LOST` if another client deletes the member's znode.
+ * `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed.
+ * `PINFOLD_ERR_CLAIM_LOST` if another client deletes the member's znode.
  * `PINFOLD_ERR_NO_AUTH`. `PINFOLD_ERR_INVALID_ARGUMENT` if `work` is NULL, or the ID, an item or
  * an option is invalid. `PINFOLD_ERR_INVALID_CALLBACK` if `work` throws.
  * `PINFOLD_ERR_SYSTEM_ERROR` if a thread cannot be started. `PINFOLD_ERR_WOULD_DEADLOCK` in a
@@ -3416,10 +3419,9 @@ pinfold_status_t pinfold_submit_options_init(pinfold_submit_options_t *options, 
  *   with length 0 means empty data.
  * - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
  *   the election with clients of that library. Takes a `PINFOLD_ELECTION_LAYOUT_*` value.
- * - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
- *   When leadership becomes vacant, the waiting candidate with the highest priority is elected.
- *   Either all candidates or none must have a priority. Only the `pinfold` layout supports
- *   priorities.
+ * - `priority`: The priority of this candidate, from 0 to 999. The default counts as 0. When
+ *   leadership becomes vacant, the waiting candidate with the highest priority is elected. Only
+ *   the `pinfold` layout supports priorities.
  * - `listener`: Receives the events of the returned handle. May be NULL.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
@@ -3491,10 +3493,9 @@ pinfold_status_t pinfold_election_resign_async(pinfold_client_t *client,
  *   with length 0 means empty data.
  * - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
  *   the election with clients of that library. Takes a `PINFOLD_ELECTION_LAYOUT_*` value.
- * - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
- *   When leadership becomes vacant, the waiting candidate with the highest priority is elected.
- *   Either all candidates or none must have a priority. Only the `pinfold` layout supports
- *   priorities.
+ * - `priority`: The priority of this candidate, from 0 to 999. The default counts as 0. When
+ *   leadership becomes vacant, the waiting candidate with the highest priority is elected. Only
+ *   the `pinfold` layout supports priorities.
  * - `listener`: Receives the events of the returned handle. May be NULL.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.

@@ -399,6 +399,9 @@ export class Client extends EventEmitter<ClientEvents> {
   /**
    * Ends the session: its ephemeral znodes go, every open call completes, every stream ends.
    * Resolves after all of that. Idempotent, and legal inside a listener.
+   *
+   * The work of a `run` keeps its term or item until it has settled. If that takes over a second,
+   * this method resolves, and the session ends with the work or after its timeout.
    */
   close(): Promise<void> {
     // Also after `unref`: the process may exit when the session has ended.

@@ -115,6 +115,9 @@ fn wait_connected(client: &glue::Client) -> Result<(), Failure> {
 /// Starts closing the client and returns immediately. The session's ephemeral znodes are deleted,
 /// running recipes end, and every pending operation completes. No callbacks run after that.
 ///
+/// The work of `pinfold_election_run` or `pinfold_partitioner_run` keeps its hold until it returns.
+/// If that takes over a second, the session ends later, with the work or after its timeout.
+///
 /// Each task that the application has received and not settled uses up an attempt. To return such
 /// tasks without using one, call `pinfold_worker_stop` or `pinfold_claim_release` first.
 ///

@@ -26,10 +26,10 @@ use crate::term::{Ending, Term, op};
 /// - The process still leads: it resigns, and this call returns the status of `lead`.
 ///
 /// Errors: `PINFOLD_ERR_SESSION_EXPIRED` if the session expires and the client does not have
-/// `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed, which resigns without waiting for
-/// `lead`. `PINFOLD_ERR_NO_AUTH`. `PINFOLD_ERR_INVALID_ARGUMENT` if `lead` is NULL or an option is
-/// invalid. `PINFOLD_ERR_INVALID_CALLBACK` if `lead` throws. `PINFOLD_ERR_WOULD_DEADLOCK` in a
-/// callback of `client`.
+/// `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed. `PINFOLD_ERR_NO_AUTH`.
+/// `PINFOLD_ERR_INVALID_ARGUMENT` if `lead` is NULL, an option is invalid, or another layout or
+/// recipe is using `path`. `PINFOLD_ERR_INVALID_CALLBACK` if `lead` throws.
+/// `PINFOLD_ERR_WOULD_DEADLOCK` in a callback of `client`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_election_run(
     client: *mut pinfold_client_t,

@@ -430,7 +430,7 @@ pub struct pinfold_election_options_t {
     /// and in a forked child. After resigning, the run passes the first signal on to the
     /// application's own handler, if there is one.
     pub stop_on_signals: i32,
-    /// Nonzero if the candidate has a `priority`. Either all candidates or none must have one.
+    /// Nonzero if the candidate has a `priority`. Without one, it has the priority 0.
     pub has_priority: i32,
     /// The priority, from 0 to 999. The highest one wins when leadership becomes vacant.
     pub priority: u32,

@@ -40,8 +40,8 @@ use crate::term::{Term, op};
 ///   status. `pinfold_last_message` then names the item.
 ///
 /// Errors: `PINFOLD_ERR_SESSION_EXPIRED` if the session expires and the client does not have
-/// `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed, which releases the items without
-/// waiting for `work`. `PINFOLD_ERR_CLAIM_LOST` if another client deletes the member's znode.
+/// `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed.
+/// `PINFOLD_ERR_CLAIM_LOST` if another client deletes the member's znode.
 /// `PINFOLD_ERR_NO_AUTH`. `PINFOLD_ERR_INVALID_ARGUMENT` if `work` is NULL, or the ID, an item or
 /// an option is invalid. `PINFOLD_ERR_INVALID_CALLBACK` if `work` throws.
 /// `PINFOLD_ERR_SYSTEM_ERROR` if a thread cannot be started. `PINFOLD_ERR_WOULD_DEADLOCK` in a

@@ -402,6 +402,11 @@ impl RecipeCall {
         self.peek(name).and_then(Argument::number) == Some(number)
     }
 
+    /// Returns the handle in the argument called `name`, without taking it.
+    pub(crate) fn peek_handle(&self, name: &str) -> Option<u64> {
+        self.peek(name).and_then(Argument::number).map(i64::cast_unsigned)
+    }
+
     /// Returns `true` if the argument called `name` is the empty string, without taking it.
     pub(crate) fn is_empty_text(&self, name: &str) -> bool {
         matches!(self.peek(name), Some(Argument::Text(text)) if text.is_empty())

@@ -29,6 +29,7 @@ pub(crate) mod task_queue;
 mod tree;
 mod view;
 mod worker;
+mod works;
 
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicU64;
@@ -37,7 +38,7 @@ use std::time::Duration;
 
 use executor::{Pending, Submission};
 use futures::FutureExt;
-use futures::future::{BoxFuture, join_all, ready};
+use futures::future::{BoxFuture, join, join_all, ready};
 use path_cache::PathCache;
 use pinfold_client as core;
 use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue};
@@ -50,6 +51,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use worker::is_task_report;
+use works::Work;
 
 use crate::argument::RecipeCall;
 use crate::inbox::Inbox;
@@ -73,6 +75,8 @@ pub(crate) struct Recipes {
     inbox: Arc<Inbox>,
     runtime: Handle,
     running: Mutex<FxHashMap<u64, Box<dyn AnyRunning>>>,
+    /// The application's work that may be running, by ticket.
+    works: Mutex<FxHashMap<u64, Work>>,
     /// The highest ticket of a request that has timed out, or 0.
     last_timed_out: AtomicU64,
     services: Services,
@@ -106,6 +110,7 @@ impl Recipes {
             inbox,
             runtime: runtime.clone(),
             running: Mutex::default(),
+            works: Mutex::default(),
             last_timed_out: AtomicU64::new(0),
             services: Services::default(),
             counters: PathCache::default(),
@@ -148,8 +153,10 @@ impl Recipes {
 
     /// Aborts all pending operations and stops all running recipes, waiting for both to finish.
     ///
-    /// The application has up to `notice` to learn that a hold has ended before it is released.
-    pub(crate) async fn shutdown(&self, notice: Duration) {
+    /// The application has up to `notice` to learn that a hold has ended before it is released. If
+    /// work still uses a recipe after that time, only the returned future stops that recipe, once
+    /// the work has ended.
+    pub(crate) async fn shutdown(&self, notice: Duration) -> impl Future<Output = ()> + use<> {
         // Operations end first, because one that is still pending could start another recipe.
         self.closing.send_replace(true);
         lock(&self.ops).take();
@@ -173,17 +180,35 @@ impl Recipes {
         // without using an attempt.
         let task_queues = self.task_queues.all();
         let returns = join_all(task_queues.iter().map(|queue| queue.settled()));
-        let _ = tokio::join!(join_all(ends), tokio::time::timeout(SHUTDOWN_TIMEOUT, returns));
+        let (in_use, _) =
+            join(join_all(ends), tokio::time::timeout(SHUTDOWN_TIMEOUT, returns)).await;
+
+        let end_after_use = |running: Box<dyn AnyRunning>| async move {
+            running.wait_until_unused().await;
+            let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
+        };
+        let last_ends: Vec<_> = in_use.into_iter().flatten().map(end_after_use).collect();
+        join_all(last_ends).map(drop)
     }
 
     /// Ends a recipe of a closing client. A hold reports its end before it is released, so that the
-    /// application can stop its work before another client takes over.
-    async fn end_at_shutdown(&self, recipe: u64, running: Box<dyn AnyRunning>, notice: Duration) {
+    /// application can stop its work before another client takes over. Returns the recipe instead
+    /// if its work has not ended in time.
+    async fn end_at_shutdown(
+        &self,
+        recipe: u64,
+        running: Box<dyn AnyRunning>,
+        notice: Duration,
+    ) -> Option<Box<dyn AnyRunning>> {
         let is_hold = running.is_hold();
         if is_hold {
             running.stop_events().await;
             self.inbox.push_loss(recipe, RecipeEvent::of(RecipeEventKind::Ended));
-            let _ = tokio::time::timeout(notice, self.inbox.wait_for_loss_delivery()).await;
+            let stopped = join(self.inbox.wait_for_loss_delivery(), running.wait_until_unused());
+            let _ = tokio::time::timeout(notice, stopped).await;
+            if running.is_in_use() {
+                return Some(running);
+            }
         }
 
         // Report the recipe as ended even after a failure or timeout. Closing the session
@@ -194,6 +219,7 @@ impl Recipes {
         } else {
             self.emit_ended(recipe, None);
         }
+        None
     }
 
     /// Dispatches an operation to its recipe's module. Each future is boxed separately, because a

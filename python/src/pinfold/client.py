@@ -109,7 +109,10 @@ class Client(Session):
         iterators end. May be called again, and in a callback.
 
         Holders are notified before their locks are released. Watch callbacks that have not started
-        are dropped, and a callback that is running is waited for up to 5 seconds."""
+        are dropped, and a callback that is running is waited for up to 5 seconds.
+
+        The work of a ``run`` keeps its term or item until it has ended. If that takes over a
+        second, this method returns, and the session ends with the work or after its timeout."""
         self._native.close()
         self._dispatcher.finish()
 

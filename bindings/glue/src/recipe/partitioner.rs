@@ -133,6 +133,7 @@ impl Recipes {
 
             lock(&member.ownerships).insert(ticket, ownership);
             self.register(ticket, Held::new(Resource::Partition(hold), Kind::PartitionLost));
+            self.begin_work(ticket, recipe, &[ticket, recipe]);
             Ok(Value::Record(record))
         };
         self.find::<Member>(recipe)?.wait(recipe, next).await?

@@ -69,6 +69,13 @@ pub(super) trait AnyRunning: Send + Sync {
     /// Returns [`Recipe::IS_HOLD`].
     fn is_hold(&self) -> bool;
 
+    /// Records that the application's work depends on the recipe, until the result is dropped.
+    fn begin_use(&self) -> watch::Receiver<()>;
+
+    fn is_in_use(&self) -> bool;
+
+    fn wait_until_unused(&self) -> Boxed<()>;
+
     /// Stops forwarding the recipe's events. No event is emitted once the future has completed.
     fn stop_events(&self) -> Boxed<()>;
 
@@ -90,6 +97,8 @@ pub(super) struct Running<T> {
     /// Tracks the pending calls that might end the recipe. Each of these calls holds a receiver of
     /// this channel. We do not emit a loss event until every receiver has been dropped.
     settling: Arc<watch::Sender<()>>,
+    /// Has a receiver for each call of the application's work that depends on the recipe.
+    uses: watch::Sender<()>,
 }
 
 /// A shared borrow of a running recipe.
@@ -111,6 +120,7 @@ impl<T: Recipe> Running<T> {
             event_task: Arc::default(),
             stopping: Arc::new(watch::Sender::new(false)),
             settling: Arc::new(watch::Sender::new(())),
+            uses: watch::Sender::new(()),
         }
     }
 
@@ -121,6 +131,7 @@ impl<T: Recipe> Running<T> {
             event_task: self.event_task.clone(),
             stopping: self.stopping.clone(),
             settling: self.settling.clone(),
+            uses: self.uses.clone(),
         }
     }
 
@@ -219,6 +230,19 @@ impl<T: Recipe> AnyRunning for Running<T> {
 
     fn is_hold(&self) -> bool {
         T::IS_HOLD
+    }
+
+    fn begin_use(&self) -> watch::Receiver<()> {
+        self.uses.subscribe()
+    }
+
+    fn is_in_use(&self) -> bool {
+        !self.uses.is_closed()
+    }
+
+    fn wait_until_unused(&self) -> Boxed<()> {
+        let uses = self.uses.clone();
+        Box::pin(async move { uses.closed().await })
     }
 
     fn stop_events(&self) -> Boxed<()> {

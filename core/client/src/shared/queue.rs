@@ -101,6 +101,8 @@ struct QueueState {
     end_reason: Option<Error>,
     /// Whether `Close` has been queued. After that, only further `Close` requests are accepted.
     closing: bool,
+    /// Whether the client has been closed, although `Close` may not have been queued yet.
+    refuses_calls: bool,
     /// Whether the session has been established. Until then, `connect_timeout` limits how long a
     /// call stays in the queue.
     established: bool,
@@ -152,7 +154,7 @@ impl CallQueue {
         if let Some(error) = &queue.end_reason {
             return Err(call.add_path(error.clone()));
         }
-        if queue.closing && !is_close {
+        if (queue.closing || (queue.refuses_calls && !is_internal)) && !is_close {
             return Err(call.add_path(closing_error()));
         }
         if self.limited.load(Ordering::Relaxed) >= limit && !is_close && !is_internal {
@@ -302,6 +304,17 @@ impl CallQueue {
     /// apply to calls that are queued after this point.
     pub(crate) fn set_established(&self) {
         self.lock().established = true;
+    }
+
+    /// Rejects all further calls of the application except `Close`.
+    pub(crate) fn refuse_calls(&self) {
+        self.lock().refuses_calls = true;
+    }
+
+    /// Returns `true` if the application's calls are rejected because the client is closing.
+    pub(crate) fn refuses_calls(&self) -> bool {
+        let queue = self.lock();
+        queue.closing || queue.refuses_calls
     }
 
     /// Returns `true` if `Close` has been queued.

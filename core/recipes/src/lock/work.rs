@@ -3,12 +3,14 @@
 //! An election's leadership and a partitioner's ownership of an item are both such a hold, which
 //! this module calls a term. The loops of the bindings take their decisions from it too.
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::time::Duration;
 
 use pinfold_client::ErrorCode::{
     ConnectionLoss, NotReadOnly, OperationTimeout, RequestTimeout, SessionExpired, SessionMoved,
 };
-use pinfold_client::internal::is_stalled;
+use pinfold_client::internal::{CloseDelay, is_stalled};
 use pinfold_client::{Client, Error, ErrorCode, ErrorKind, SessionState};
 use tokio::time::Instant;
 
@@ -55,6 +57,7 @@ impl TermRecord {
             SessionState::Closed => None,
             // The work can notice an expiry and return before the guard has recorded it.
             SessionState::Expired => Some("the session has expired".to_owned()),
+            _ if self.client.is_closing() => None,
             _ => self.status.loss(),
         }
     }
@@ -124,6 +127,15 @@ pub fn is_lost(term: &Hold) -> bool {
 /// Waits like [`Hold::lost`], but ignores a dismissal.
 pub async fn wait_for_loss(hold: &Hold) -> String {
     hold.lost_owned().await
+}
+
+/// Keeps a closing client from releasing `term`, and tells the work to stop instead. Drop the
+/// future when the work has returned.
+pub(crate) async fn delay_close(term: &Hold) -> Infallible {
+    let mut delay = CloseDelay::begin(&term.client);
+    delay.wait_for_close().await;
+    term.dismiss("the client is closing");
+    pending().await
 }
 
 /// Waits before the next term if the previous one had only a short `length`.

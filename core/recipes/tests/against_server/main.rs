@@ -30,6 +30,7 @@ mod data {
 
 mod lock {
     mod barrier;
+    mod closing;
     mod election;
     mod foreign;
     mod latency;

@@ -49,8 +49,8 @@ class LeaderElection(ScopeFactory):
         :param layout: The naming scheme for the candidates' znodes. Use another library's layout to
             share the election with clients of that library.
         :param priority: The priority of this candidate, from 0 to 999. When leadership becomes
-            vacant, the waiting candidate with the highest priority is elected. If any candidate has
-            a priority, all candidates must have one.
+            vacant, the waiting candidate with the highest priority is elected. The default counts
+            as 0.
         """
         self._client, self.path = own_client(type(self), client), path
         self.layout, self.priority = layout, priority

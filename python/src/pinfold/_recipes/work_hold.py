@@ -40,7 +40,7 @@ class WorkHold(Hold):
         try:
             yield
         except Exception as error:
-            if not self._absorb(error):
+            if not self._end_by(error):
                 raise
         finally:
             self._alarm.exit()
@@ -64,13 +64,20 @@ class WorkHold(Hold):
             self._released = True
 
     def _absorb(self, error: BaseException | None) -> bool:
+        was_held = self.held
+        is_ended = self._end_by(error)
+        if is_ended and was_held:
+            # Resign in the background, because no server may be reachable.
+            self._abandon()
+        return is_ended
+
+    def _end_by(self, error: BaseException | None) -> bool:
+        """Notifies the work and returns ``True`` if ``error`` only ends this term."""
         if not self._is_ended_by(error):
             return False
         logger.info("the term at %s has ended with an error: %s", self.path, error)
         if self.held:
             self._supersede(str(error))
-            # Resign in the background, because no server may be reachable.
-            self._abandon()
         else:
             self._client._call_now(lambda: self._lose(str(error)))
         return True

@@ -157,7 +157,10 @@ class Client(Session):
         May be called again, in a callback, and where no event loop runs.
 
         An ``async with`` block is cancelled before its lock is released. Watch callbacks that have
-        not started are dropped."""
+        not started are dropped.
+
+        The work of a ``run`` keeps its term or item until it has ended. If that takes over a
+        second, this call completes, and the session ends with the work or after its timeout."""
         self._native.close()
         running = _get_running_loop()
         is_forked = os.getpid() != self._process

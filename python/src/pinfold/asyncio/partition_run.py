@@ -9,6 +9,7 @@ from typing import Any
 
 from .._recipes.partition_run import Ownership, PartitionRun
 from .cancellation import Block
+from .executor_calls import ExecutorCalls
 
 _RECEIVERS = 16
 """How many ownerships one turn of the event loop can start. Busy items make each turn long."""
@@ -65,11 +66,12 @@ class TaskCalls:
         if self._run.is_stopped or not hold.held:
             return None
         try:
-            with hold._working(), Block() as block:
-                hold.on_lost(block.cancel)
-                result = self._work(hold._item, hold)
-                if inspect.isawaitable(result):
-                    await result
+            async with ExecutorCalls(hold):
+                with hold._working(), Block() as block:
+                    hold.on_lost(block.cancel)
+                    result = self._work(hold._item, hold)
+                    if inspect.isawaitable(result):
+                        await result
         except BaseException as error:
             return error
         return None

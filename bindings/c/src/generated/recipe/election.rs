@@ -21,10 +21,9 @@ use std::mem::MaybeUninit;
 ///   with length 0 means empty data.
 /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
 ///   the election with clients of that library. Takes a `PINFOLD_ELECTION_LAYOUT_*` value.
-/// - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
-///   When leadership becomes vacant, the waiting candidate with the highest priority is elected.
-///   Either all candidates or none must have a priority. Only the `pinfold` layout supports
-///   priorities.
+/// - `priority`: The priority of this candidate, from 0 to 999. The default counts as 0. When
+///   leadership becomes vacant, the waiting candidate with the highest priority is elected. Only
+///   the `pinfold` layout supports priorities.
 /// - `listener`: Receives the events of the returned handle. May be NULL.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
@@ -136,10 +135,9 @@ pub extern "C" fn pinfold_election_resign_async(
 ///   with length 0 means empty data.
 /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to share
 ///   the election with clients of that library. Takes a `PINFOLD_ELECTION_LAYOUT_*` value.
-/// - `priority`: The priority of this candidate, from 0 to 999. The default means no priority.
-///   When leadership becomes vacant, the waiting candidate with the highest priority is elected.
-///   Either all candidates or none must have a priority. Only the `pinfold` layout supports
-///   priorities.
+/// - `priority`: The priority of this candidate, from 0 to 999. The default counts as 0. When
+///   leadership becomes vacant, the waiting candidate with the highest priority is elected. Only
+///   the `pinfold` layout supports priorities.
 /// - `listener`: Receives the events of the returned handle. May be NULL.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.

@@ -14,9 +14,9 @@ pub(super) const PRIORITY: Arg = opt(
     "priority",
     Kind::I32,
     Default::Number(-1),
-    "The priority of this candidate, from 0 to 999. The default means no priority. When \
-     leadership becomes vacant, the waiting candidate with the highest priority is elected. Either \
-     all candidates or none must have a priority. Only the `pinfold` layout supports priorities.",
+    "The priority of this candidate, from 0 to 999. The default counts as 0. When leadership \
+     becomes vacant, the waiting candidate with the highest priority is elected. Only the \
+     `pinfold` layout supports priorities.",
 );
 
 pub(super) static OPERATIONS: &[Operation] = &[

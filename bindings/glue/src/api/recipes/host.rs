@@ -81,6 +81,23 @@ static ELECTION: &[Operation] = &[
         ordering: Ordering::Plain,
     },
     Operation {
+        name: "election_begin_work",
+        doc: "Keeps a closing client from releasing a term until `election_end_work`. A term of \
+              `election_run` needs neither operation.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &[],
+        ordering: Ordering::Plain,
+    },
+    Operation {
+        name: "election_end_work",
+        doc: "Reports that work has ended. This has its effect even if it fails with `CLOSED`.",
+        args: &[arg("work", Kind::I64, "The ticket of `election_begin_work`.")],
+        result: "done",
+        errors: &[],
+        ordering: Ordering::Plain,
+    },
+    Operation {
         name: "election_wait_lost",
         doc: "Waits until a term's work must stop.",
         args: &[RECIPE],

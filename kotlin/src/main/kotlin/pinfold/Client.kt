@@ -95,6 +95,10 @@ public class Client private constructor(
      * Closes the session. The server deletes the session's ephemeral znodes, which releases this
      * client's locks, leadership and tasks. Blocks the calling thread until the session is closed.
      * This function is idempotent.
+     *
+     * A block that runs under a [Leadership] or in [Partitioner.own] is cancelled, and keeps its
+     * hold until it has ended. If that takes over a second, this function returns, and the session
+     * ends with the block or after its timeout.
      */
     override fun close() {
         session.close()

@@ -34,9 +34,8 @@ import kotlin.time.Duration
  * @param path The path of the election's znode. It is created if it does not exist.
  * @param layout The naming scheme for the candidates' znodes. Use another library's layout to share
  *   the election with clients of that library.
- * @param priority The priority of this candidate, from 0 to 999, or `null` for no priority. When
- *   leadership becomes vacant, the waiting candidate with the highest priority is elected. If any
- *   candidate has a priority, all candidates must have one.
+ * @param priority The priority of this candidate, from 0 to 999. `null` counts as 0. When
+ *   leadership becomes vacant, the waiting candidate with the highest priority is elected.
  */
 public class LeaderElection(
     client: Client,
@@ -104,7 +103,7 @@ public class LeaderElection(
      *     }
      *
      * Collect the flow directly. With `flowOn`, `buffer` or `collectLatest`, it does not wait for
-     * the collector, and resigns each term at once.
+     * the collector. It cancels the term's blocks at once, and resigns when they have ended.
      */
     public fun terms(data: ByteArray = ByteArray(0)): Flow<Leadership> =
         flow {
@@ -118,6 +117,7 @@ public class LeaderElection(
                     } finally {
                         // Stop any work on this term before the native client resigns it.
                         loss.markLost("the collector of terms() has left this term")
+                        withContext(NonCancellable) { loss.joinBlocks() }
                     }
                 }
             } catch (timeout: TimeoutCancellationException) {

@@ -47,6 +47,9 @@ internal class LossListener(
      */
     private val guards = ConcurrentHashMap<CompletableJob, Held>()
 
+    /** The job of each running block, which completes when that block has ended. */
+    private val blocks = ConcurrentHashMap.newKeySet<Job>()
+
     /**
      * Whether this client is releasing the resource on purpose. If `true`, the end of the hold is
      * not reported as a loss.
@@ -91,6 +94,9 @@ internal class LossListener(
 
     suspend fun await(): String? = reason.await()
 
+    /** Waits for the blocks that are running. After a loss, no further block starts. */
+    suspend fun joinBlocks() = blocks.forEach { it.join() }
+
     /** Runs [block], and cancels it with [ClaimLostException] if [resource] is lost. */
     suspend fun <R> guard(
         resource: Held,
@@ -104,12 +110,18 @@ internal class LossListener(
                     if (cause is CancellationException) watchForStuck(guard, resource)
                 }
             }
+            val job = coroutineContext.job
+            blocks.add(job)
+            // Both records precede the check of `isHeld`, so no release can miss a block that runs.
+            val work = if (resource is Leadership) resource.beginWork() else null
             try {
                 if (!resource.isHeld) throw claimLostException(await() ?: RELEASED)
                 withContext(Enclosing(enclosingGuards().plusElement(guard)), block)
             } finally {
                 guards.remove(guard)
                 guard.complete()
+                blocks.remove(job)
+                work?.let(resource::endWork)
             }
         }
 

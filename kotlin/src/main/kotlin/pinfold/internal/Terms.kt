@@ -15,6 +15,15 @@ internal fun Held.endsTerm(failure: PinfoldException): Boolean =
 internal fun Held.timeoutEndsTerm(): Boolean =
     session.native.endsTerm(handle, ErrorCodes.TIMEOUT, null)
 
+/** Keeps a closing client from releasing this term, until the result is passed to [endWork]. */
+internal fun Held.beginWork(): Long =
+    session.native.reserve().also { session.sendAs(it, "election_begin_work", value(handle)) }
+
+/** Reports that the [work] of this term has ended, which a closed client accepts too. */
+internal fun Held.endWork(work: Long) {
+    session.send("election_end_work", value(work))
+}
+
 /**
  * Logs that [timeout] has ended [what]. `launch` takes the exception for a cancellation, and would
  * end silently.
