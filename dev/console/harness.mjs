@@ -102,7 +102,7 @@ async function openPage(options) {
   return opened;
 }
 
-/** Replaces `page` until the end of the test `context`, with one that has Playwright's `options`. */
+/** Replaces `page` with one that has Playwright's `options`, until the test `context` ends. */
 export async function useOwnPage(context, options = {}) {
   const shared = page;
   page = await openPage(options);
