@@ -6,7 +6,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::net::IpAddr;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -150,7 +150,8 @@ impl LogFile {
     fn write(&mut self, text: &[u8]) -> io::Result<()> {
         let current_inode = std::fs::metadata(&self.path).ok().map(|found| found.ino());
         if self.open.as_ref().is_none_or(|(_, open_inode)| Some(*open_inode) != current_inode) {
-            let file = OpenOptions::new().append(true).create(true).open(&self.path)?;
+            // The lines name users and znodes. A log shipper reads them through the group.
+            let file = OpenOptions::new().append(true).create(true).mode(0o660).open(&self.path)?;
             let inode = file.metadata()?.ino();
             self.open = Some((file, inode));
         }

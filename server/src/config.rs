@@ -6,6 +6,7 @@
 
 mod admin;
 mod authentication;
+mod command_line;
 pub(crate) mod dynamic;
 mod ensemble;
 mod limits;
@@ -15,6 +16,7 @@ mod metrics;
 mod origins;
 mod parse;
 mod properties;
+mod protections;
 #[doc(hidden)] // Only exported for `cargo x gen`.
 pub mod reference;
 mod revocation;
@@ -32,8 +34,8 @@ use std::time::Duration;
 
 pub use admin::Admin;
 pub use authentication::{Authentication, Credentials, DigestAlgorithm};
-pub(crate) use ensemble::MYID;
 pub use ensemble::{Ensemble, Member};
+pub(crate) use ensemble::{MYID, read_myid};
 pub use limits::Limits;
 pub use listen::ListenSource;
 use listen::{Listen, is_consistent};
@@ -58,8 +60,8 @@ use crate::error::ServerError;
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The `host:port` of the plaintext client port (`clientPortAddress` and `clientPort`), or an
-    /// empty string if the server only accepts TLS. Defaults to `0.0.0.0:2181` with a zoo.cfg and
-    /// to `127.0.0.1:2181` without one.
+    /// empty string if there is no such port. A zoo.cfg must name the port. Without a zoo.cfg, the
+    /// default is `127.0.0.1:2181`.
     pub listen: String,
     /// The source of the `listen` address. The source determines whether a `server.N` line can
     /// override the address.
@@ -209,10 +211,10 @@ impl Default for Config {
 
 impl Config {
     /// Returns the configuration of a server that has no configuration file but is reachable from
-    /// other hosts. It uses ZooKeeper's default limits and four-letter word whitelist.
+    /// other hosts. It uses ZooKeeper's default connection limit and four-letter word whitelist.
     pub fn exposed() -> Config {
         Config {
-            limits: Limits::zookeeper_defaults(),
+            limits: Limits::exposed(),
             four_letter_words: Words::zookeeper_defaults(),
             ..Config::default()
         }
@@ -258,7 +260,7 @@ impl Config {
     fn apply_own_secure_address(&mut self, id: NodeId) -> Result<(), ServerError> {
         let Some(secure) = self.ensemble.secure_address(id) else { return Ok(()) };
         if self.listen_source == ListenSource::Unsaid {
-            // The default plaintext port only opens if no client port is configured at all.
+            // The plaintext port that a container implies only opens if there is no other port.
             self.listen.clear();
         }
 
@@ -349,7 +351,7 @@ mod tests {
         }
         let mut config = Config::parse(line, "zoo.cfg").unwrap();
         config.apply_own_server_line(2).unwrap();
-        assert_eq!(config.listen, "0.0.0.0:2181", "another server's line should not apply");
+        assert_eq!(config.listen, "", "another server's line should not apply");
         config.listen_on("127.0.0.1:0");
         config.apply_own_server_line(3).unwrap();
         assert_eq!(config.listen, "127.0.0.1:0");
@@ -380,7 +382,7 @@ mod tests {
             ("server.3=h:1:2;;127.0.0.1:4\nsecureClientPort=4", "", Some("127.0.0.1:4")),
             ("server.3=h:1:2;3;4\nserver.3=h:1:2;3", "0.0.0.0:3", None),
             ("server.3=h:1:2;3;0", "0.0.0.0:3", None),
-            ("server.2=h:1:2;;4", "0.0.0.0:2181", None),
+            ("server.2=h:1:2;;4", "", None),
         ] {
             let expected = (plain.to_owned(), secure.map(str::to_owned));
             assert_eq!(apply(parse(text)).unwrap(), expected, "{text}");

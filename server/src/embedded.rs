@@ -4,7 +4,9 @@
 mod controls;
 mod freshness;
 
+use std::fs::DirBuilder;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -412,7 +414,7 @@ impl Temporary {
     fn new() -> Result<Temporary, ServerError> {
         let number = getrandom::u64().map_err(|error| ServerError::Random(error.to_string()))?;
         let path = std::env::temp_dir().join(format!("pinfold-{number:016x}"));
-        std::fs::create_dir(&path).map_err(ServerError::Temporary)?;
+        DirBuilder::new().mode(0o700).create(&path).map_err(ServerError::Temporary)?;
         Ok(Temporary(path))
     }
 }

@@ -161,6 +161,11 @@ pub fn decode_register(bytes: &[u8]) -> Option<HardState> {
     Saved::decode(bytes).map(|saved| saved.hard_state)
 }
 
+/// Decodes the membership in [`REGISTER`], like [`decode_register`].
+pub fn decode_membership(bytes: &[u8]) -> Option<Membership> {
+    Saved::decode(bytes).map(|saved| saved.membership)
+}
+
 fn snapshot_id(meta: &SnapshotMeta) -> SnapshotId {
     SnapshotId { index: meta.index, term: meta.term }
 }

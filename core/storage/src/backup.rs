@@ -3,7 +3,7 @@
 //! A backup has `log` and `snapshots` directories like a data directory, and a [`Manifest`] that
 //! lists its restorable ranges. A run adds files, reads them back, and then replaces the manifest.
 //! It never changes an intact file that the manifest lists, so a run that fails at any point leaves
-//! every range as it was.
+//! every range as it was. Only [`prune_backup`] deletes history.
 //!
 //! A run extends the latest range if the source continues that range. Otherwise it starts a new
 //! range. The whole log is copied, including records that may not be committed, because the commit
@@ -11,6 +11,7 @@
 
 mod folder;
 mod manifest;
+mod prune;
 
 use std::cmp::Ordering;
 use std::path::Path;
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use folder::Folder;
 pub(crate) use manifest::Manifest;
+pub use prune::prune_backup;
 
 use crate::datadir::{Claim, DataDir, Purpose};
 use crate::error::{Error, Result};

@@ -197,7 +197,7 @@ impl DataDir {
             reject_existing_log(&*fs, path, dir)?;
         }
         let unwritable = |source| Error::Unwritable { path: path.to_owned(), source };
-        fs.create_dir_all(path).map_err(unwritable)?;
+        fs.create_private_dir(path).map_err(unwritable)?;
         let mut locks = vec![lock(&*fs, path)?];
         purpose.check(&*fs, path)?;
         if purpose == Purpose::Backup {
@@ -219,6 +219,7 @@ impl DataDir {
         if let Some(dir) = &log_dir {
             let log_path = dir.join(LOG_SUBDIR);
             let unwritable = |source| Error::Unwritable { path: log_path.clone(), source };
+            fs.create_private_dir(dir).map_err(unwritable)?;
             fs.create_dir_all(&log_path).map_err(unwritable)?;
             locks.push(lock(&*fs, &log_path)?);
             if !is_initialized {
@@ -251,6 +252,12 @@ impl DataDir {
     /// Returns `true` if the directory was initialized by the call that opened it.
     pub fn is_fresh(&self) -> bool {
         self.fresh
+    }
+
+    /// Closes the log and the snapshots to all users but their owner and their group. Releases up
+    /// to 0.1.10 left them open. A failure is only logged.
+    pub fn deny_others(&self) {
+        deny_others(&*self.fs, &self.path, self.log_dir.as_deref());
     }
 
     /// Opens the write-ahead log and runs crash recovery on it.
@@ -478,6 +485,16 @@ pub(crate) fn create_subdirs(
         None => fs.create_dir_all(&path.join(LOG_SUBDIR)).map_err(unwritable)?,
     }
     Ok(())
+}
+
+/// Implements [`DataDir::deny_others`] for the data directory or the backup at `path`.
+pub(crate) fn deny_others(fs: &dyn FileSystem, path: &Path, log_dir: Option<&Path>) {
+    for dir in [log_dir.unwrap_or(path).join(LOG_SUBDIR), path.join(SNAPSHOTS_SUBDIR)] {
+        if let Err(error) = fs.deny_others(&dir) {
+            let dir = dir.display();
+            tracing::warn!(%error, "cannot close {dir} to other users; run `chmod o-rwx` on it");
+        }
+    }
 }
 
 /// Syncs every ancestor of `path`, so that the directory entries leading to `path` are durable.

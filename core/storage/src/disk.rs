@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -27,18 +27,45 @@ use crate::syncer::{Syncer, sync};
 const RECLAIM_STEP_BYTES: u64 = 4 << 20;
 const RECLAIM_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A [`FileSystem`] backed by the operating system.
+/// The modes of new files and directories, before the umask applies. The group keeps its access,
+/// because backups and log shippers read through it.
+const FILE_MODE: u32 = 0o660;
+const DIR_MODE: u32 = 0o770;
+const PRIVATE_DIR_MODE: u32 = 0o700;
+const OTHERS: u32 = 0o007;
+/// The mode bit with which a directory passes its group on to new files.
+const SET_GROUP_ID: u32 = 0o2000;
+
+/// A [`FileSystem`] backed by the operating system. Whatever the umask is, its files give no
+/// permission to users other than their owner and their group.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OsFileSystem;
 
 impl FileSystem for OsFileSystem {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        fs::create_dir_all(dir)
+        fs::DirBuilder::new().recursive(true).mode(DIR_MODE).create(dir)
+    }
+
+    fn create_private_dir(&self, dir: &Path) -> io::Result<()> {
+        let dir = std::path::absolute(dir)?;
+        let Some(parent) = dir.parent() else { return Ok(()) };
+        fs::create_dir_all(parent)?;
+        let is_shared = fs::metadata(parent)?.mode() & SET_GROUP_ID != 0;
+        let mode = if is_shared { DIR_MODE } else { PRIVATE_DIR_MODE };
+        fs::DirBuilder::new().recursive(true).mode(mode).create(dir)
+    }
+
+    fn deny_others(&self, path: &Path) -> io::Result<()> {
+        let mode = fs::metadata(path)?.mode();
+        if mode & OTHERS == 0 {
+            return Ok(());
+        }
+        fs::set_permissions(path, fs::Permissions::from_mode(mode & !OTHERS))
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn File>> {
         let mut options = fs::OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(true);
+        options.read(true).write(true).create(true).truncate(true).mode(FILE_MODE);
         Ok(Box::new(OsFile::new(options.open(path)?)))
     }
 
@@ -104,7 +131,8 @@ impl FileSystem for OsFileSystem {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let mut options = fs::OpenOptions::new();
-        let file = options.read(true).write(true).create(true).truncate(false).open(path)?;
+        options.read(true).write(true).create(true).truncate(false).mode(FILE_MODE);
+        let file = options.open(path)?;
         retry_on_intr(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive))?;
         // Store the process ID, so that another process can name the lock holder in its error
         // message.

@@ -71,6 +71,14 @@ impl FileSystem for FaultyFileSystem {
         self.inner.create_dir_all(dir)
     }
 
+    fn create_private_dir(&self, dir: &Path) -> io::Result<()> {
+        self.inner.create_private_dir(dir)
+    }
+
+    fn deny_others(&self, path: &Path) -> io::Result<()> {
+        self.inner.deny_others(path)
+    }
+
     fn create(&self, path: &Path) -> io::Result<Box<dyn File>> {
         self.control.inject_fault(true)?;
         Ok(self.file(self.inner.create(path)?))

@@ -19,6 +19,27 @@ pub trait FileSystem: fmt::Debug + Send + Sync + 'static {
     /// Returns an error if a directory cannot be created.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
 
+    /// Creates the top directory of a server's data or of a copy, which only its owner may enter.
+    /// Below a set-group-ID directory, that group may enter it too. An existing directory keeps its
+    /// mode, and missing parents get the usual one.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a directory cannot be created.
+    fn create_private_dir(&self, dir: &Path) -> io::Result<()> {
+        self.create_dir_all(dir)
+    }
+
+    /// Removes all permissions on `path` from the users other than its owner and its group. By
+    /// default, does nothing.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the mode cannot be read or changed.
+    fn deny_others(&self, _path: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Creates a file and opens it for reading and writing. An existing file is truncated.
     ///
     /// # Errors

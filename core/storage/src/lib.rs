@@ -7,7 +7,7 @@
 //! - [`Register`] stores a small value that is replaced atomically.
 //!
 //! [`Inspection`] reads a data directory or a backup without locking it, and [`back_up`] adds the
-//! contents of a data directory to a backup.
+//! contents of a data directory to a backup. [`prune_backup`] deletes a backup's old history.
 //!
 //! All disk access goes through the [`FileSystem`] trait, so tests can substitute a file system
 //! that tears writes, loses data or returns errors.
@@ -32,7 +32,7 @@ mod snapshot;
 mod synced_file;
 mod syncer;
 
-pub use backup::{Backup, BackupOutcome, BackupReport, back_up};
+pub use backup::{Backup, BackupOutcome, BackupReport, back_up, prune_backup};
 pub use datadir::{Claim, DataDir, Directories, FORMAT_VERSION, Identity, Quarantine, Upkeep};
 pub use disk::OsFileSystem;
 pub use error::{Error, Result};

@@ -48,3 +48,18 @@ def test_many_clients_can_queue_at_a_specific_address(start_server, cleanup):
     # The kernel does not answer a connection that exceeds the backlog.
     for _ in range(300):
         cleanup.enter_context(socket.create_connection((server.address, 2181), TIMEOUT_SECONDS))
+
+
+def test_peer_port_opens_only_once_the_own_name_resolves(names, start_server):
+    def listeners() -> list[str]:
+        found = run("ss", "--no-header", "--listening", "--tcp", "--numeric", "sport = :2888")
+        return [line.split()[3] for line in found.splitlines()]
+
+    members = "server.1=zoo1.test:2888:3888\nserver.2=zoo2.test:2888:3888\n"
+    server = start_server(1, "127.0.0.11", members)
+    wait_until(server.status, "the client port")
+    assert listeners() == []
+
+    names.records["zoo1.test"] = ["127.0.0.11"]
+    wait_until(listeners, "the peer port")
+    assert listeners() == ["127.0.0.11:2888"]

@@ -11,6 +11,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
 
+import pytest
 from supervised import PATIENCE, Supervisor, failure, submitter, supervise
 
 import pinfold
@@ -126,3 +127,17 @@ def test_outage_makes_a_worker_unready_but_leaves_it_live(tmp_path: Path) -> Non
         with supervise(tmp_path, server.address, "--http", f"127.0.0.1:{endpoint.port}") as second:
             assert second.wait() == 125
             assert "cannot listen on --http" in second.output
+
+
+def test_probes_on_all_interfaces_accept_ipv6(tmp_path: Path) -> None:
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        pytest.skip("this machine has no IPv6")
+    options = ["-p", "1", "--http", "0.0.0.0:0"]
+    with pinfold.Server() as server, supervise(tmp_path, server.address, *options) as supervisor:
+        port = int(supervisor.wait_for(r"address\W+\S+:(\d+)")[0])
+        for host in ("127.0.0.1", "::1"):
+            with closing(http.client.HTTPConnection(host, port)) as connection:
+                connection.request("GET", "/livez")
+                assert connection.getresponse().status == 200

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read};
 use std::path::Path;
 
-/// The maximum size of a file of hosts, credentials or a server ID, in bytes.
+/// The maximum size of a configuration file, in bytes.
 const MAX_SMALL_FILE_BYTES: usize = 1 << 20;
 
 /// Reads `input` to its end. Fails with `FileTooLarge` as soon as it exceeds `limit` bytes.

@@ -7,6 +7,7 @@ mod backup;
 mod backup_metrics;
 mod completeness;
 mod entries;
+mod freshness;
 mod image;
 mod log;
 mod output;

@@ -1,15 +1,14 @@
 //! `pinfold serve`, which runs a server until it receives a signal.
 
-mod growth;
 mod image;
 mod liveness;
 mod pod;
 
-use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 
 use clap::Args;
 use image::ImageVariables;
+use pinfold_server::internal::apply_addresses;
 use pinfold_server::{Config, Server, ServerError};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -26,7 +25,7 @@ Settings are read from these sources, and later sources override earlier ones:
   the configuration file (zoo.cfg with ZooKeeper's keys; keys that have no effect are logged),
     or without one the ZOO_* variables of ZooKeeper's container image
   -Dname=value on the command line (zookeeper.DigestAuthenticationProvider.superDigest, ...)
-  --listen and --data-dir
+  --listen, --listen-secure and --data-dir
 
 The variables override the file for five settings that ZooKeeper reads only from Java properties: \
 jute.maxbuffer, java.security.auth.login.config, com.sun.net.ssl.checkRevocation, \
@@ -62,7 +61,7 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "ADDR")]
     listen: Option<String>,
     /// Listens for TLS connections on this address, as HOST:PORT. Requires
-    /// -Dssl.keyStore.location=FILE.
+    /// -Dssl.keyStore.location=FILE. A plaintext port then only opens if one is named too.
     #[arg(long, value_name = "ADDR")]
     listen_secure: Option<String>,
     /// Stores the log and snapshots in this directory, which is created if it does not exist
@@ -87,22 +86,12 @@ pub(crate) struct Serve {
     pub(crate) log: LogOptions,
 }
 
-/// Returns `true` if other machines may be able to reach `address`. An address that cannot be
-/// resolved counts as reachable.
-fn is_exposed(address: &String) -> bool {
-    let resolved = address.to_socket_addrs();
-    !resolved.is_ok_and(|mut resolved| resolved.all(|address| address.ip().is_loopback()))
-}
-
 fn load_config(serve: &Serve, variables: &mut ImageVariables) -> Result<Config, ServerError> {
     let file = serve.config.clone().or(variables.config_file());
     let is_configured = file.is_some() || variables.has_settings();
     let mut config = match &file {
         Some(path) => Config::read(path)?,
         None if is_configured => variables.config(serve.data_dir.is_none())?,
-        None if [&serve.listen, &serve.listen_secure].into_iter().flatten().any(is_exposed) => {
-            Config::exposed()
-        }
         None => Config::default(),
     };
     for variable in FLAG_VARIABLES {
@@ -114,12 +103,7 @@ fn load_config(serve: &Serve, variables: &mut ImageVariables) -> Result<Config, 
         let (name, value) = property.split_once('=').unwrap_or((property, ""));
         config.property("command line", name, value)?;
     }
-    if let Some(listen) = &serve.listen {
-        config.listen_on(listen);
-    }
-    if let Some(listen) = &serve.listen_secure {
-        config.tls.listen = Some(listen.clone());
-    }
+    apply_addresses(&mut config, serve.listen.as_deref(), serve.listen_secure.as_deref())?;
     match &serve.data_dir {
         Some(data_dir) => config.data_dir = data_dir.clone(),
         None => config.require_data_dir()?,
@@ -183,13 +167,13 @@ pub(crate) fn run(serve: &Serve) -> Result<(), ServerError> {
     disable_huge_pages();
     raise_open_file_limit();
     let mut variables = ImageVariables::from_environment();
-    let mut config = load_config(serve, &mut variables)?;
+    let config = load_config(serve, &mut variables)?;
+    variables.reject_unsafe(&config)?;
     match serve.pod_name {
         Some(id) => pod::write_id(&config, id)?,
         None => variables.write_id(&config)?,
     }
     variables.warn_if_unused(&config);
-    growth::wait_for_standalone_peer(&mut config);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

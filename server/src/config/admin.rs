@@ -90,8 +90,8 @@ impl Admin {
                 path.clone_into(&mut self.command_url);
             }
             "portUnification" => self.port_unification = setting.is_true(),
-            "forceHttps" => self.force_https = setting.is_true(),
-            "needClientAuth" => self.need_client_auth = setting.is_true(),
+            "forceHttps" => self.force_https = setting.protection()?,
+            "needClientAuth" => self.need_client_auth = setting.protection()?,
             "rateLimiterIntervalInMS" => {
                 self.rate_limit = Duration::from_millis(setting.number()?);
             }

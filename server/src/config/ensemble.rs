@@ -105,15 +105,11 @@ impl Ensemble {
     pub fn own_id(&self, fs: &dyn FileSystem, data_dir: &Path) -> Result<NodeId, ServerError> {
         let path = data_dir.join(MYID);
         let invalid = |reason: String| Err(ServerError::Identity { path: path.clone(), reason });
-        let id = match read(fs, &path) {
-            Ok(text) => {
-                // As in ZooKeeper, only the first line is used.
-                let line = text.lines().next().unwrap_or("").trim();
-                match line.parse() {
-                    Ok(id @ 0..=MAX_ID) => id,
-                    _ => return invalid(format!("{line:?} is not a valid server ID")),
-                }
-            }
+        let id = match read_myid(fs, data_dir) {
+            Ok(line) => match line.parse() {
+                Ok(id @ 0..=MAX_ID) => id,
+                _ => return invalid(format!("{line:?} is not a valid server ID")),
+            },
             Err(_) if !self.has_peers() => self.members.keys().next().copied().unwrap_or(1),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 return invalid(format!("{error}; give user {} access to it", geteuid().as_raw()));
@@ -253,12 +249,13 @@ impl Ensemble {
     }
 }
 
-/// Reads at most the first 1024 bytes of a file as UTF-8.
-fn read(fs: &dyn FileSystem, path: &Path) -> io::Result<String> {
-    let file = fs.open_to_read(path)?;
+/// Returns the first line of the `myid` file in `data_dir`, without surrounding white space. As in
+/// ZooKeeper, further lines are ignored.
+pub(crate) fn read_myid(fs: &dyn FileSystem, data_dir: &Path) -> io::Result<String> {
+    let file = fs.open_to_read(&data_dir.join(MYID))?;
     let mut bytes = vec![0; file.size()?.min(1024) as usize];
     file.read_at(&mut bytes, 0)?;
-    String::from_utf8(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    Ok(text::decode(&bytes).lines().next().unwrap_or_default().trim().to_owned())
 }
 
 #[cfg(test)]

@@ -60,7 +60,8 @@ pub struct Limits {
     /// The limit on the memory of the data, in bytes (`pinfold.dataBytes`). 0 means unlimited, and
     /// the default of `None` derives the limit from the memory that the process may use.
     pub data_bytes: Option<usize>,
-    /// Whether writes that exceed a hard quota are rejected (`enforceQuota`). Defaults to `false`.
+    /// Whether writes that exceed a hard quota are rejected (`enforceQuota`). Defaults to `false`
+    /// with a zoo.cfg, as in ZooKeeper, and to `true` without one.
     pub enforce_quota: bool,
 }
 
@@ -81,14 +82,14 @@ impl Default for Limits {
             watches_per_connection: 1_000_000,
             watch_bytes: None,
             data_bytes: None,
-            enforce_quota: false,
+            enforce_quota: true,
         }
     }
 }
 
 impl Limits {
-    /// Returns ZooKeeper's default limits.
-    pub(crate) fn zookeeper_defaults() -> Limits {
+    /// Returns the limits for a server that other hosts can reach.
+    pub(crate) fn exposed() -> Limits {
         Limits { connections_per_address: 60, ..Limits::default() }
     }
 

@@ -24,7 +24,8 @@ pub struct Metrics {
     /// Whether the endpoint is enabled. To enable it, set `metricsProvider.className` to
     /// ZooKeeper's `PrometheusMetricsProvider` class. Defaults to `false`.
     pub enabled: bool,
-    /// The host name or address to listen on (`metricsProvider.httpHost`). Defaults to `0.0.0.0`.
+    /// The host name or address to listen on (`metricsProvider.httpHost`). Defaults to `0.0.0.0`
+    /// with a zoo.cfg, and to the host of the plaintext client port without one.
     pub host: String,
     /// The port to listen on (`metricsProvider.httpPort`). Defaults to 7000, and 0 selects a free
     /// port.
@@ -103,6 +104,18 @@ impl Metrics {
 }
 
 impl Config {
+    /// Gives the Prometheus endpoint of a server without a zoo.cfg the host of its plaintext client
+    /// port, or loopback if it has none. A configured host stays.
+    pub(crate) fn default_metrics_to_client_host(&mut self) {
+        let is_configured = self.origins.file.is_some()
+            || self.origins.place("metricsProvider.httpHost").is_some()
+            || self.metrics.host != Metrics::default().host;
+        if !is_configured {
+            let host = self.listen.rsplit_once(':').map_or("127.0.0.1", |(host, _)| host);
+            host.clone_into(&mut self.metrics.host);
+        }
+    }
+
     /// Disables the Prometheus endpoint if its HTTP port is -1, or if it is configured for HTTPS
     /// only. Serving plain HTTP instead would expose metrics that the operator meant to protect.
     pub(crate) fn disable_metrics_without_http_port(&mut self) {

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::config::listen::{DEFAULT_ADDRESS, Listen};
+use crate::config::listen::Listen;
 use crate::config::origins::Effect;
 use crate::config::setting::Setting;
-use crate::config::spelling::Source;
-use crate::config::{Config, ListenSource, properties, text};
+use crate::config::spelling::{Source, ignore_skip_acl};
+use crate::config::{Config, properties, text};
 use crate::error::ServerError;
 
 impl Config {
@@ -33,12 +33,16 @@ impl Config {
     /// cannot be read.
     pub fn parse(text: &str, name: &str) -> Result<Config, ServerError> {
         let mut config = Config { tick_time_ms: 3000, ..Config::exposed() };
+        config.limits.enforce_quota = false;
         let mut plain = Listen::default();
         let mut secure = Listen::default();
         let mut dynamic = None;
         config.origins.file = Some(name.to_owned());
         config.origins.text = text.to_owned();
         properties::for_each(text, name, |setting| {
+            if ignore_skip_acl(setting, Source::File) {
+                return Ok(());
+            }
             let mut effect = Effect::Applied;
             match setting.key {
                 "clientPort" => plain.port = Some(setting.number()?),
@@ -60,15 +64,7 @@ impl Config {
         }
         config.ensemble.check(config.standalone_enabled)?;
         config.tls.listen = secure.address();
-        // Fall back to ZooKeeper's default port if no client port is configured at all.
-        let has_no_port = plain.port.is_none() && config.tls.listen.is_none();
-        let configured = plain.address();
-        config.listen_source = match configured {
-            Some(_) => ListenSource::ClientPort,
-            None => ListenSource::Unsaid,
-        };
-        let default = if has_no_port { DEFAULT_ADDRESS } else { "" };
-        config.listen = configured.unwrap_or_else(|| default.to_owned());
+        config.set_client_port(plain);
         Ok(config)
     }
 
@@ -107,6 +103,9 @@ impl Config {
     pub fn java_flags(&mut self, place: &str, flags: &str) -> Result<(), ServerError> {
         for (name, value) in definitions(flags) {
             let setting = Setting { place, key: name, value };
+            if ignore_skip_acl(&setting, Source::JvmFlags) {
+                continue;
+            }
             self.origins.spellings.record(&setting, Source::JvmFlags);
             if !self.origins.file_overrides(&setting) {
                 self.property(place, name, value)?;
@@ -119,7 +118,7 @@ impl Config {
     ///
     /// Every key that is handled here or in another `set` method needs an entry in
     /// `reference/entries.rs`.
-    fn set(&mut self, setting: &Setting) -> Result<Effect, ServerError> {
+    pub(super) fn set(&mut self, setting: &Setting) -> Result<Effect, ServerError> {
         let is_handled = self.limits.set(setting)?
             || self.ensemble.set(setting)?
             || self.four_letter_words.set(setting)

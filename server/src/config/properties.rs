@@ -3,6 +3,7 @@
 //! A setting is written as `key=value`, `key: value` or `key value`. A backslash starts an escape
 //! sequence or continues the setting on the next line.
 
+use std::io;
 use std::iter::Peekable;
 use std::str::Chars;
 
@@ -25,12 +26,14 @@ struct Property {
 ///
 /// # Errors
 ///
-/// Returns an error if the text contains an invalid escape sequence or if `apply` fails.
+/// Returns an error if the text contains a private key or an invalid escape sequence, or if `apply`
+/// fails.
 pub(crate) fn for_each(
     text: &str,
     name: &str,
     mut apply: impl FnMut(&Setting) -> Result<(), ServerError>,
 ) -> Result<(), ServerError> {
+    reject_private_key(text, name)?;
     let bad_escape = |line| {
         let place = format!("{name}, line {line}");
         let setting = Setting { place: &place, key: "\\u", value: "" };
@@ -41,6 +44,22 @@ pub(crate) fn for_each(
         apply(&Setting { place: &place, key: &key, value: &value })?;
     }
     Ok(())
+}
+
+/// Fails if a key was pasted in place of its path. Each of its lines would become an unknown
+/// setting, which the server logs and shows to the callers of its admin commands.
+fn reject_private_key(text: &str, name: &str) -> Result<(), ServerError> {
+    let is_comment = |line: &str| line.trim_start_matches(is_space).starts_with(['#', '!']);
+    let mut lines = text.lines().flat_map(|line| line.split('\r'));
+    let found = lines.position(|line| line.contains("PRIVATE KEY-----") && !is_comment(line));
+    let Some(index) = found else { return Ok(()) };
+    let reason = format!(
+        "line {} contains a private key; move the key to a file of its own, and give that file's \
+         path",
+        index + 1
+    );
+    let source = io::Error::new(io::ErrorKind::InvalidData, reason);
+    Err(ServerError::ConfigFile { path: name.into(), source })
 }
 
 /// Returns the lines of `text`, omitting the settings whose key matches `is_left_out`.

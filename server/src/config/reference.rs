@@ -141,9 +141,7 @@ mod tests {
         let default = Config::parse("", "zoo.cfg").unwrap();
         for (key, value) in examples(settings()) {
             let Some(value) = value else { continue };
-            // `listen_source` only records whether `clientPort` was present.
-            let listen_source = default.listen_source;
-            let config = Config { listen_source, ..parse(&key, value).unwrap() };
+            let config = parse(&key, value).unwrap();
             assert!(values(&config) == values(&default), "{key} does not default to {value}");
         }
     }
@@ -158,7 +156,7 @@ mod tests {
                 let changed = values(&config);
                 let difference = default.lines().zip(changed.lines()).find(|(old, new)| old != new);
                 let Some((old, _)) = difference else { continue };
-                let is_unset = ["None", "[]", "{}"].iter().any(|empty| old.contains(empty));
+                let is_unset = ["None", "[]", "{}", "\"\""].iter().any(|empty| old.contains(empty));
                 assert!(is_unset, "{key} has an undocumented default: {}", old.trim());
             }
         }

@@ -1,11 +1,8 @@
 //! Java's flag for certificate revocation, which the server cannot honour.
 //!
-//! ZooKeeper 3.10 uses the flag as the default of `ssl.crl`. Only a server without data refuses to
-//! start. A server with data logs an error, because its refusal would be an outage.
+//! ZooKeeper 3.10 uses the flag as the default of `ssl.crl`.
 
-use pinfold_storage::{DataDir, FileSystem};
-
-use crate::config::Config;
+use crate::config::{ClientAuth, Config};
 use crate::error::ServerError;
 
 pub(super) const CHECK_REVOCATION: &str = "com.sun.net.ssl.checkRevocation";
@@ -19,46 +16,29 @@ impl Config {
             && self.origins.value("ssl.crl").is_none()
     }
 
-    /// Returns `true` if the flag asks this server to check certificates for revocation.
-    fn expects_revocation_checks(&self) -> bool {
+    /// Returns `true` if this server verifies the certificates of clients, peers or admin callers.
+    fn verifies_certificates(&self) -> bool {
         let peers = &self.peer_tls;
-        let has_https = self.admin.listen().is_some() && self.admin.tls(&peers.tls).is_some();
-        let has_tls = self.tls.is_on() || peers.enabled || peers.port_unification || has_https;
-        has_tls && self.has_revocation_flag()
+        let admin = self.admin.listen().and(self.admin.tls(&peers.tls));
+        self.tls.is_on() && self.tls.client_auth != ClientAuth::None
+            || self.is_distributed() && (peers.enabled || peers.port_unification)
+            || admin.is_some_and(|tls| tls.client_auth != ClientAuth::None)
     }
 
-    /// Keeps a new server from starting if it is expected to check for revocation. This must be
+    /// Keeps the server from starting if it is expected to check for revocation. This must be
     /// called after [`Config::apply_own_server_line`], and before the server creates any file.
     ///
     /// # Errors
     ///
-    /// Returns [`ServerError::Setting`] if the flag applies and the data directory is blank.
-    pub(crate) fn reject_revocation_flag(
-        &mut self,
-        fs: &dyn FileSystem,
-    ) -> Result<(), ServerError> {
-        if !self.expects_revocation_checks() {
+    /// Returns [`ServerError::Setting`] if the flag is set and the server verifies certificates.
+    pub(crate) fn reject_revocation_flag(&mut self) -> Result<(), ServerError> {
+        if !self.has_revocation_flag() || !self.verifies_certificates() {
             return Ok(());
         }
         self.origins.mark_as_handled(CHECK_REVOCATION);
-        if DataDir::is_blank(fs, &self.data_dir) {
-            let reason = "not supported, so revoked certificates would be admitted; to accept \
-                          that, set ssl.crl=false";
-            return Err(self.invalid(CHECK_REVOCATION, "true", reason.to_owned()));
-        }
-        Ok(())
-    }
-
-    /// Logs an error if this server is expected to check for revocation.
-    pub(crate) fn report_revocation_flag(&self) {
-        if self.expects_revocation_checks()
-            && let Some(place) = self.origins.place(CHECK_REVOCATION)
-        {
-            tracing::error!(
-                "{place}: {CHECK_REVOCATION}=true is not supported, so revoked certificates are \
-                 admitted; to accept that, set ssl.crl=false"
-            );
-        }
+        let reason = "not supported, so revoked certificates would be admitted; to accept that, \
+                      set ssl.crl=false";
+        Err(self.invalid(CHECK_REVOCATION, "true", reason.to_owned()))
     }
 }
 
@@ -70,19 +50,19 @@ mod tests {
         let mut config = Config::parse(text, "zoo.cfg").unwrap();
         config.java_flags("JVMFLAGS", flags).unwrap();
         config.apply_own_server_line(1).unwrap();
-        config.expects_revocation_checks()
+        config.reject_revocation_flag().is_err()
     }
 
     #[test]
-    fn flag_applies_to_every_kind_of_tls_unless_it_is_overridden() {
+    fn flag_applies_wherever_certificates_are_verified_unless_it_is_overridden() {
         let flag = |value: &str| format!("-D{CHECK_REVOCATION}={value}");
         for tls in [
             "secureClientPort=2281",
             "server.1=a:1:2;;2281",
             "client.portUnification=true",
-            "sslQuorum=true",
-            "portUnification=true",
-            "admin.enableServer=true\nadmin.forceHttps=true",
+            "server.1=a:1:2\nserver.2=b:1:2\nsslQuorum=true",
+            "server.1=a:1:2\nserver.2=b:1:2\nportUnification=true",
+            "admin.enableServer=true\nadmin.forceHttps=true\nadmin.needClientAuth=true",
         ] {
             assert!(expects_checks(tls, &flag("True")), "{tls}");
             assert!(expects_checks(&format!("{tls}\n{CHECK_REVOCATION}=false"), &flag("true")));
@@ -90,8 +70,15 @@ mod tests {
             assert!(!expects_checks(&format!("{tls}\nssl.crl=false"), &flag("true")), "{tls}");
             assert!(!expects_checks(tls, &format!("-Dzookeeper.ssl.crl=false {}", flag("true"))));
         }
-        for plaintext in ["", "ssl.keyStore.location=a", "server.2=a:1:2;;2281"] {
-            assert!(!expects_checks(plaintext, &flag("true")), "{plaintext}");
+        for unverified in [
+            "",
+            "ssl.keyStore.location=a",
+            "server.2=a:1:2;;2281",
+            "secureClientPort=2281\nssl.clientAuth=none",
+            "sslQuorum=true",
+            "admin.enableServer=true\nadmin.forceHttps=true",
+        ] {
+            assert!(!expects_checks(unverified, &flag("true")), "{unverified}");
         }
     }
 }

@@ -100,7 +100,7 @@ impl Sasl {
             }
             "allowSaslFailedClients" => self.allow_failed = setting.is_true(),
             "fips-mode" => self.fips_mode = setting.is_true(),
-            "enforce.auth.enabled" => self.enforced = setting.is_true(),
+            "enforce.auth.enabled" => self.enforced = setting.protection()?,
             "enforce.auth.schemes" => {
                 let schemes = setting.value.split(',').map(|scheme| scheme.trim().to_owned());
                 self.enforced_schemes = schemes.filter(|scheme| !scheme.is_empty()).collect();
@@ -117,7 +117,7 @@ impl Sasl {
             "letAnySaslUserDoX" => {
                 return Err(setting.invalid("not supported; permissions are only granted by ACLs"));
             }
-            "sessionRequireClientSASLAuth" => self.client_sasl_required = setting.is_true(),
+            "sessionRequireClientSASLAuth" => self.client_sasl_required = setting.protection()?,
             _ if name == "superUser" || name.starts_with("superUser.") => {
                 self.super_users.insert(setting.value.to_owned());
             }

@@ -67,6 +67,20 @@ impl<'a> Setting<'a> {
         self.lenient_bool(self.value.eq_ignore_ascii_case("true"), ["false", "true"])
     }
 
+    /// Parses a boolean setting that turns on a protection. ZooKeeper takes a value such as `yes`
+    /// for `false`, which would leave the server open.
+    pub(crate) fn protection(&self) -> Result<bool, ServerError> {
+        if self.value.eq_ignore_ascii_case("true") || self.is_clearly_off() {
+            return Ok(self.is_true());
+        }
+        Err(self.invalid("must be exactly true or false; any other text would turn the check off"))
+    }
+
+    /// Returns `true` if the value can only mean `false`.
+    pub(crate) fn is_clearly_off(&self) -> bool {
+        ["false", "no", "off", "0", ""].iter().any(|word| self.value.eq_ignore_ascii_case(word))
+    }
+
     /// Returns `meaning`, which is what ZooKeeper takes the value to be. Logs a warning unless the
     /// value is the word for that meaning. `words` are those for `false` and for `true`.
     pub(crate) fn lenient_bool(&self, meaning: bool, words: [&str; 2]) -> bool {

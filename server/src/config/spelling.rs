@@ -2,6 +2,7 @@
 //!
 //! Pinfold accepts a key with or without the `zookeeper.` prefix. ZooKeeper needs the prefix in a
 //! JVM flag and must not have it in zoo.cfg, so a forgotten line can take effect after a migration.
+//! The exception is `skipACL=yes`, which would open every znode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,6 +44,22 @@ const JAAS_FILE: &str = "java.security.auth.login.config";
 pub(super) enum Source {
     File,
     JvmFlags,
+}
+
+/// Logs a warning and returns `true` if `setting` is `skipACL=yes` in a spelling that ZooKeeper
+/// ignores. Other values stay in force, because they can override a `yes`.
+pub(super) fn ignore_skip_acl(setting: &Setting, source: Source) -> bool {
+    let Setting { place, key, value } = *setting;
+    let prefix = if source == Source::JvmFlags { "zookeeper." } else { "" };
+    let expected = format!("{prefix}skipACL");
+    let is_ignored = setting.name() == "skipACL" && key != expected && value == "yes";
+    if is_ignored {
+        tracing::warn!(
+            "{place}: ignoring {key}=yes, as ZooKeeper does; remove it, or write {expected}=yes to \
+             turn off all ACL checks"
+        );
+    }
+    is_ignored
 }
 
 /// The ways in which the settings about access were written.
@@ -114,7 +131,7 @@ mod tests {
             assert!(!warning.contains("hunter2"), "{warning}");
         }
         for (flag, expected) in [
-            ("-DskipACL=yes", "zookeeper.skipACL"),
+            ("-DskipACL=no", "zookeeper.skipACL"),
             ("-Dssl.clientAuth=none", "zookeeper.ssl.clientAuth"),
             ("-Dzookeeper.portUnification=true", "portUnification in zoo.cfg"),
         ] {

@@ -35,7 +35,7 @@ pub struct Storage {
     /// (`pinfold.requireInitialize`). Defaults to `false`.
     pub requires_initialize: bool,
     /// Whether bootstrapping a new ensemble requires every voter to be reachable and empty, instead
-    /// of a majority (`pinfold.bootstrapNeedsAllVoters`). Defaults to `false`.
+    /// of a majority (`pinfold.bootstrapNeedsAllVoters`). Defaults to `true`.
     pub bootstrap_needs_all_voters: bool,
     /// The number of snapshots to keep (`autopurge.snapRetainCount`). The default and minimum is 3.
     pub kept_snapshots: usize,
@@ -57,7 +57,7 @@ impl Default for Storage {
             creates_directories: true,
             trusts_empty_data: true,
             requires_initialize: false,
-            bootstrap_needs_all_voters: false,
+            bootstrap_needs_all_voters: true,
             kept_snapshots: KEPT_SNAPSHOTS,
             purges_snapshots: true,
             auto_repair: true,
@@ -177,43 +177,31 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// Returns [`ServerError::Unset`] if the server is clearly meant to be a member. Weaker signs
-    /// only cause a warning.
+    /// Returns [`ServerError::Unset`] if a file or a setting shows that it is meant to be a member.
     fn check_missing_members(&self, fs: &dyn FileSystem) -> Result<(), ServerError> {
         if self.ensemble.members().next().is_some() || !DataDir::is_blank(fs, &self.data_dir) {
             return Ok(());
         }
-        let refuse = |place: String, remedy: &str| {
-            let reason = format!(
-                "this server has no data and no members, so it would serve an empty tree; list \
-                 the members of its ensemble, or {remedy} to start a new standalone server"
-            );
-            Err(ServerError::Unset { place, key: "server.N".to_owned(), reason })
-        };
-
-        let dynamic_file = self.origins.value("dynamicConfigFile");
-        if let Some(file) = dynamic_file.filter(|_| !self.standalone_enabled) {
-            return refuse(file.to_owned(), "set standaloneEnabled=true");
-        }
+        let place = |key| self.origins.place(key).unwrap_or("settings").to_owned();
         let only_joins = |dir: &&Path| has_file(fs, dir, JOIN) && !has_file(fs, dir, INITIALIZE);
-        if let Some(directory) = self.directories().find(only_joins) {
-            return refuse(directory.join(JOIN).display().to_string(), "delete this file");
-        }
 
-        let signs = [
-            (dynamic_file.is_some(), "dynamicConfigFile"),
-            (!self.standalone_enabled, "standaloneEnabled=false"),
-            (self.storage.bootstrap_needs_all_voters, "pinfold.bootstrapNeedsAllVoters=true"),
-            (!self.storage.may_bootstrap(fs, &self.data_dir), "db.autocreate=false"),
-        ];
-        if let Some((_, setting)) = signs.iter().find(|(is_present, _)| *is_present) {
-            tracing::warn!(
-                "{setting} is meant for an ensemble, but there is no server.N line; starting a \
-                 standalone server with an empty tree; if this server belongs to an ensemble, \
-                 stop it, delete its new data, and list the members"
-            );
-        }
-        Ok(())
+        let (place, remedy) = if let Some(directory) = self.directories().find(only_joins) {
+            (directory.join(JOIN).display().to_string(), "delete this file".to_owned())
+        } else if let Some(file) = self.origins.value("dynamicConfigFile") {
+            (place("dynamicConfigFile"), format!("remove dynamicConfigFile={file}"))
+        } else if !self.standalone_enabled {
+            (place("standaloneEnabled"), "remove standaloneEnabled=false".to_owned())
+        } else if !self.storage.may_bootstrap(fs, &self.data_dir) {
+            let marker = self.data_dir.join(INITIALIZE);
+            (place("db.autocreate"), format!("create the file {}", marker.display()))
+        } else {
+            return Ok(());
+        };
+        let reason = format!(
+            "this server has no data and no members, so it would serve an empty tree; list the \
+             members of its ensemble, or {remedy} to start a new standalone server"
+        );
+        Err(ServerError::Unset { place, key: "server.N".to_owned(), reason })
     }
 
     /// Returns the data directory, and `dataLogDir` if it is set.

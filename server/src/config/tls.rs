@@ -139,10 +139,14 @@ impl PeerTls {
                 let Some(part) = name.strip_prefix(self.tls.prefix) else { return Ok(false) };
                 let key = &format!("ssl.{part}");
                 let is_for_clients_only = key.starts_with(SERVER_TRUST_STORE);
-                return if !is_for_clients_only && self.tls.set(&Setting { key, ..*setting })? {
-                    Ok(true)
-                } else {
-                    Err(Setting { value: HIDDEN, ..*setting }.invalid("unknown TLS setting"))
+                return match self.tls.set(&Setting { key, ..*setting }) {
+                    Ok(true) if !is_for_clients_only => Ok(true),
+                    Ok(_) => {
+                        Err(Setting { value: HIDDEN, ..*setting }.invalid("unknown TLS setting"))
+                    }
+                    // The error must name the key as it was written.
+                    Err(ServerError::Setting { reason, .. }) => Err(setting.invalid(&reason)),
+                    Err(error) => Err(error),
                 };
             }
         }
@@ -226,8 +230,8 @@ impl Tls {
             "client.portUnification" => self.port_unification = setting.is_true(),
             "client.certReload" => self.reload = setting.is_true(),
             "ssl.clientAuth" => self.client_auth = client_auth(setting)?,
-            "ssl.hostnameVerification" => self.host_verification = setting.is_true(),
-            "ssl.clientHostnameVerification" => self.verify_client_address = setting.is_true(),
+            "ssl.hostnameVerification" => self.host_verification = setting.protection()?,
+            "ssl.clientHostnameVerification" => self.verify_client_address = setting.protection()?,
             "ssl.allowReverseDnsLookup" => self.resolves_names = setting.is_true(),
             "ssl.protocol" => {
                 let protocols = protocols(setting)?;
@@ -237,7 +241,7 @@ impl Tls {
             }
             "ssl.enabledProtocols" => {
                 self.protocols = protocols(setting)?;
-self.has_enabled_protocols = true;
+                self.has_enabled_protocols = true;
             }
             "ssl.ciphersuites" => self.cipher_suites = split_list(setting.value),
             "ssl.handshakeDetectionTimeoutMillis" => {
@@ -252,8 +256,8 @@ self.has_enabled_protocols = true;
             "ssl.authProvider" if setting.value != "x509" => {
                 return Err(setting.invalid("only x509 is supported"));
             }
-            "ssl.crl" | "ssl.ocsp" if setting.is_true() => {
-                let reason = "not supported; ignoring it would accept revoked certificates";
+            "ssl.crl" | "ssl.ocsp" if !setting.is_clearly_off() => {
+                let reason = "not supported; to accept revoked certificates, set it to false";
                 return Err(setting.invalid(reason));
             }
             "ssl.context.supplier.class" => {

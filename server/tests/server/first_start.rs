@@ -8,6 +8,7 @@ use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::{RawClient, ask};
 
 const ALL_WORDS: &str = "4lw.commands.whitelist=*\n";
+const MAJORITY_BOOTSTRAPS: &str = "pinfold.bootstrapNeedsAllVoters=false\n";
 
 fn sync(client: &mut RawClient) {
     assert_eq!(client.call(OpCode::Sync, &SyncRequest { path: "/".to_owned() }).err, 0);
@@ -45,7 +46,7 @@ fn wait_for_members(client: &mut RawClient, expected: &[usize]) {
 
 #[test]
 fn majority_bootstraps_the_ensemble_and_the_last_server_joins() {
-    let mut ensemble = Ensemble::prepared(3, 0, ALL_WORDS);
+    let mut ensemble = Ensemble::prepared(3, 0, &format!("{ALL_WORDS}{MAJORITY_BOOTSTRAPS}"));
     let first = ensemble.begin(0);
     let first_address = address(&ensemble, 0);
     while std::net::TcpStream::connect(&first_address).is_err() {
@@ -114,7 +115,8 @@ fn editing_the_configuration_grows_and_shrinks_the_ensemble() {
 
 #[test]
 fn initialize_file_allows_bootstrapping_without_autocreate() {
-    let mut ensemble = Ensemble::prepared(3, 0, "db.autocreate=false\ninitLimit=1\n");
+    let settings = format!("db.autocreate=false\ninitLimit=1\n{MAJORITY_BOOTSTRAPS}");
+    let mut ensemble = Ensemble::prepared(3, 0, &settings);
     let file = |ensemble: &Ensemble, at: usize| ensemble.folders[at].path().join("initialize");
     for index in 0..2 {
         std::fs::write(file(&ensemble, index), "").unwrap();
@@ -167,15 +169,21 @@ fn new_server_that_has_lost_its_member_list_does_not_start() {
     let [data, conf] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let members = conf.path().join("members");
     std::fs::write(&members, "").unwrap();
-    let dynamic = format!("dynamicConfigFile={}\nstandaloneEnabled=false", members.display());
+    let dynamic = format!("dynamicConfigFile={}", members.display());
     let start = |settings: &str| {
         let config = pinfold_server::Config::parse(settings, "zoo.cfg").unwrap();
         let builder = pinfold_server::Server::builder().config(config);
         builder.listen("127.0.0.1:0").data_dir(data.path()).start()
     };
 
-    let error = start(&dynamic).unwrap_err().to_string();
-    assert!(error.contains("members: server.N is not set"), "{error}");
+    let signs = [dynamic.as_str(), "standaloneEnabled=false", "db.autocreate=false"];
+    for (sign, remedy) in
+        signs.into_iter().zip(["remove dynamic", "remove standalone", "initialize"])
+    {
+        let error = start(sign).unwrap_err().to_string();
+        assert!(error.starts_with("zoo.cfg, line 1: server.N is not set"), "{error}");
+        assert!(error.contains(remedy), "{error}");
+    }
     let join = data.path().join("join");
     std::fs::write(&join, "").unwrap();
     let error = start("").unwrap_err().to_string();
@@ -183,10 +191,10 @@ fn new_server_that_has_lost_its_member_list_does_not_start() {
     std::fs::remove_file(&join).unwrap();
     assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
 
-    // This setting alone is accepted, and so is everything once the server has data.
-    let server = start("standaloneEnabled=false").unwrap();
+    // The default is no sign of an ensemble, and nothing is once the server has data.
+    let server = start("pinfold.bootstrapNeedsAllVoters=true").unwrap();
     RawClient::connect(&server.address()).create("/kept", "");
     server.stop().unwrap();
     std::fs::write(&join, "").unwrap();
-    RawClient::connect(&start(&dynamic).unwrap().address()).stat("/kept");
+    RawClient::connect(&start(&signs.join("\n")).unwrap().address()).stat("/kept");
 }

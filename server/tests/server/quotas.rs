@@ -79,9 +79,9 @@ fn quota_on_the_root_is_rejected() {
 
 #[test]
 fn long_paths_and_acls_are_bounded_by_a_hard_byte_quota() {
-    // Apache ZooKeeper does not count them, so this test needs its own server.
-    let builder = pinfold_server::Server::builder().property("enforceQuota", "true").unwrap();
-    let server = builder.start().unwrap();
+    // Apache ZooKeeper does not count them, so this test needs its own server. Without a zoo.cfg,
+    // that server enforces hard quotas by default.
+    let server = pinfold_server::Server::start().unwrap();
     let mut client = RawClient::connect(&server.address());
     for team in ["/names", "/acls"] {
         client.create(team, "");

@@ -415,7 +415,7 @@ fn server_can_listen_on_the_tls_port_only() {
         fixture.path().join("data").display()
     );
     let config = pinfold_server::Config::parse(&text, "zoo.cfg").unwrap();
-    assert_eq!((config.listen.as_str(), config.tls.listen), ("0.0.0.0:2181", None));
+    assert_eq!((config.listen.as_str(), config.tls.listen), ("", None));
     let text = text.replace("Port=0", "Port=2281");
     let config = pinfold_server::Config::parse(&text, "zoo.cfg").unwrap();
     assert_eq!(

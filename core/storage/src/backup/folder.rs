@@ -58,6 +58,7 @@ impl Folder {
         }
         let Folder { fs, path, manifest, .. } = &folder;
         datadir::create_subdirs(&**fs, path, None)?;
+        datadir::deny_others(&**fs, path, None);
         let identity = manifest.identity();
         if !datadir::read_identity(&**fs, path).is_ok_and(|(found, _)| found == identity) {
             datadir::write_identity(&**fs, path, &identity, None)?;
@@ -96,6 +97,35 @@ impl Folder {
             }
         }
         Ok(())
+    }
+
+    /// Deletes the segments before the first one that `kept` lists, and the snapshots before `base`
+    /// that it does not list.
+    pub(super) fn remove_before(&self, kept: &Manifest, base: SnapshotId) -> Result<()> {
+        let segments = kept.ranges.iter().filter_map(|range| range.segments.clone().next());
+        let first_segment = segments.min().unwrap_or(kept.next_segment);
+        let is_listed = |id| kept.ranges.iter().any(|range| range.snapshots.contains(&id));
+        let is_obsolete = |name: &String| {
+            Segment::parse_number(name).is_some_and(|number| number < first_segment)
+                || SnapshotId::parse(name).is_some_and(|id| id < base && !is_listed(id))
+        };
+        for dir in [LOG_SUBDIR, SNAPSHOTS_SUBDIR].map(|name| self.path.join(name)) {
+            for name in self.fs.list(&dir).context("list", &dir)?.into_iter().filter(is_obsolete) {
+                let path = dir.join(name);
+                self.fs.discard(&path).context("remove", &path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the number of the segment of `range` that holds record `index`. Returns `None` if
+    /// the log of the range starts later.
+    pub(super) fn segment_of(&self, range: &RestorableRange, index: u64) -> Option<u64> {
+        let dir = self.path.join(LOG_SUBDIR);
+        range.segments.clone().rfind(|number| {
+            let first = Segment::first_index(&*self.fs, &dir, self.manifest.cluster, *number);
+            first.is_ok_and(|first| first <= index)
+        })
     }
 
     /// Appends `records` to `range` in new segments.

@@ -34,7 +34,7 @@ impl DataDir {
         log_dir: Option<&Path>,
     ) -> Result<(Claim, Option<Error>)> {
         // The guard needs the directory to exist. If this fails, claiming it reports the error.
-        let _ = fs.create_dir_all(path);
+        let _ = fs.create_private_dir(path);
         let (mut claim, damage) = DataDir::claim_damaged(Volume::guard(fs, path), path, log_dir)?;
         if let Some(dir) = &claim.log_dir {
             claim.fs = Volume::guard(claim.fs, dir);

@@ -172,6 +172,14 @@ impl FileSystem for Volume {
         self.run(dir, |fs| fs.create_dir_all(dir))
     }
 
+    fn create_private_dir(&self, dir: &Path) -> io::Result<()> {
+        self.run(dir, |fs| fs.create_private_dir(dir))
+    }
+
+    fn deny_others(&self, path: &Path) -> io::Result<()> {
+        self.run(path, |fs| fs.deny_others(path))
+    }
+
     fn create(&self, path: &Path) -> io::Result<Box<dyn File>> {
         Ok(self.file(path, self.run(path, |fs| fs.create(path))?))
     }

@@ -17,6 +17,9 @@ use super::deployment::{Deployment, PEER_PORT, ZooCfg, with_timeout, write_with_
 use super::{damage, upgrade};
 use crate::workload::ROOT;
 
+/// The setting with which two of three new servers bootstrap an ensemble.
+const MAJORITY_BOOTSTRAPS: &str = "pinfold.bootstrapNeedsAllVoters=false\n";
+
 /// A sequence of operator actions and the checks that follow them.
 #[derive(Clone, Debug, ValueEnum)]
 pub(super) enum Case {
@@ -102,7 +105,7 @@ impl Case {
 }
 
 async fn first_start(deployment: &mut Deployment) -> Result<()> {
-    deployment.configure_all(&ZooCfg::new(3))?;
+    deployment.configure_all(&ZooCfg { settings: MAJORITY_BOOTSTRAPS, ..ZooCfg::new(3) })?;
     for [first, second, third] in [[1, 2, 3], [3, 2, 1], [2, 3, 1], [1, 3, 2], [3, 1, 2], [2, 1, 3]]
     {
         deployment.step(&format!("start servers {first} and {second}"));
@@ -276,7 +279,7 @@ async fn foreign_data(deployment: &mut Deployment) -> Result<()> {
     deployment.configure(3, 3, &ZooCfg::default())?;
     deployment.start(&[3]).await?;
     deployment.stop(3)?;
-    deployment.configure_all(&ZooCfg::new(3))?;
+    deployment.configure_all(&ZooCfg { settings: MAJORITY_BOOTSTRAPS, ..ZooCfg::new(3) })?;
     deployment.start(&[1, 2]).await?;
     deployment.start_clients(3).await?;
     deployment.step("start server 3 with its foreign data");

@@ -15,6 +15,8 @@ use crate::site::ledger::Position;
 
 /// The exit status of a command that has refused its arguments.
 const REFUSED: i32 = 2;
+/// The exit status of a backup that has copied a stopped or cut-off member.
+const STALE: i32 = 3;
 
 /// The point that `restore` or `import` says it has reached.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -78,10 +80,13 @@ impl Folder {
     /// Backs up `host`, whose disk must contain `stored`.
     ///
     /// The command may refuse the folder of an earlier ensemble. It may also refuse a stopped
-    /// member, whose last records the next leader may have overwritten.
+    /// member, whose last records the next leader may have overwritten. If it copies such a member,
+    /// it may report the backup as stale.
     pub(super) fn back_up(&mut self, site: &Site, host: usize, stored: Position) -> Result<()> {
         let output = self.backup_command(site, host).output()?;
-        if !output.status.success() {
+        let is_stopped_member = !site.cluster.is_running(host) && site.members.len() > 1;
+        let is_stale = is_stopped_member && output.status.code() == Some(STALE);
+        if !output.status.success() && !is_stale {
             let last = self.points.last().map(|point| point.position.history);
             let may_refuse = last
                 .is_some_and(|history| history != stored.history || !site.cluster.is_running(host));
@@ -90,7 +95,7 @@ impl Folder {
             return self.check_points(site);
         }
         self.check_points(site)?;
-        let zxid = self.record_latest(site, stored).context("backup exited with status 0")?;
+        let zxid = self.record_latest(site, stored).context("backup has reported a copy")?;
         let floor = stored.zxid;
         ensure!(zxid >= floor, "the backup ends at {zxid:#x}, before the acknowledged {floor:#x}");
         step::output(site.pinfold(&["backup", "--verify"]).arg(&self.path)).map(drop)
@@ -108,7 +113,7 @@ impl Folder {
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         tokio::time::sleep(delay).await;
         child.kill()?;
-        let has_succeeded = child.wait()?.success();
+        let has_succeeded = matches!(child.wait()?.code(), Some(0 | STALE));
         self.check_points(site)?;
         if has_succeeded || !self.points.is_empty() || self.restore_copy(site, &[]).is_ok() {
             self.record_latest(site, stored)?;

@@ -61,9 +61,10 @@ pub(super) enum Source {
 /// The setting that keeps empty servers from bootstrapping a second ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Guard {
-    /// No setting. The operator has to start the server with the data first.
+    /// None. The operator has to start the server with the data first.
     StartOrder,
     InitializeFile,
+    /// The default, with which a bootstrap needs all voters.
     AllVoters,
 }
 
@@ -104,9 +105,9 @@ impl Plan {
     /// Returns the lines that the sequence adds to every zoo.cfg.
     pub(super) fn settings(&self) -> String {
         let guard = match self.guard {
-            Guard::StartOrder => "",
-            Guard::InitializeFile => "db.autocreate=false\n",
-            Guard::AllVoters => "pinfold.bootstrapNeedsAllVoters=true\n",
+            Guard::StartOrder => "pinfold.bootstrapNeedsAllVoters=false\n",
+            Guard::InitializeFile => "pinfold.bootstrapNeedsAllVoters=false\ndb.autocreate=false\n",
+            Guard::AllVoters => "",
         };
         format!("reconfigEnabled={}\nsnapCount={}\n{guard}", self.reconfig_enabled, self.snap_count)
     }

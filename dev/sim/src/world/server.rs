@@ -166,6 +166,8 @@ fn configuration(id: u64, reconfig_enabled: bool, servers: &[u64]) -> String {
     text += &format!("clientPortAddress=n{id}\nclientPort=2181\nstandaloneEnabled=false\n");
     text +=
         &format!("pinfold.digestEvery=100\nreconfigEnabled={reconfig_enabled}\n{SUPER_DIGEST}\n");
+    // A bootstrap by a majority has more ways to go wrong. The recovery scenario tests the default.
+    text += "pinfold.bootstrapNeedsAllVoters=false\n";
     for other in servers {
         text += &format!("server.{other}=n{other}:2888:3888;n{other}:2181\n");
     }

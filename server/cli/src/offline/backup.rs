@@ -3,27 +3,26 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use pinfold_storage::{
-    BackupOutcome, BackupReport, Inspection, OsFileSystem, RestorableRange, back_up,
+    BackupOutcome, BackupReport, Inspection, OsFileSystem, RestorableRange, back_up, prune_backup,
 };
 use serde::Serialize;
 
 use super::backup_metrics::{MetricsFile, record_failure};
-use super::completeness::{CheckedLog, check_log, has_running_server, is_data_directory};
+use super::completeness::{CheckedLog, check_log, is_data_directory};
+use super::freshness::Freshness;
 use super::log::inspect;
 use super::output::{OfflineError, Output, error_at, other_error, warn};
 use super::permissions::restrict_backup;
 use super::ranges::{all_ranges, select};
-use super::target::{IDENTITY_FILE, copy_id, reject_inside_data, resolve};
-use super::times::time_at;
+use super::target::{copy_id, reject_inside_data, resolve};
+use super::times::{time_after, time_at};
+use crate::commands::parse_duration;
 use crate::output::Progress;
-
-/// How long a running server may go without a sign that it is up to date. A server that serves
-/// writes gives one every second.
-const MAX_SILENCE: SignedDuration = SignedDuration::from_secs(5);
 
 /// The three forms of the command. `--list` and `--verify` are flags rather than subcommands, so
 /// that a data directory can have any name.
@@ -38,6 +37,7 @@ Exit status:
   0    the reported records can be restored; for --verify, every log and snapshot is intact
   1    data is damaged or missing
   2    the command was refused or failed, for example because the disk is full
+  3    the data was copied, but DIR belongs to a stopped or cut-off member of an ensemble
   141  the output pipe was closed before --verify had finished";
 
 /// Arguments of `backup`.
@@ -47,9 +47,8 @@ pub(crate) struct Backup {
     /// --list or --verify, names the backup.
     #[arg(value_name = "DIR")]
     pub(super) directory: PathBuf,
-    /// Names the folder that receives the backup. An existing backup there is extended. Users who
-    /// cannot read DIR cannot read a new backup either, except for the group of a set-group-ID
-    /// folder.
+    /// Names the folder that receives the backup. An existing backup there is extended. Only its
+    /// owner can enter a new folder, unless its parent is set-group-ID.
     #[arg(value_name = "FOLDER", required_unless_present_any = ["list", "verify"])]
     pub(super) destination: Option<PathBuf>,
     /// Prints the ranges of records that the backup holds, without checking its files.
@@ -58,8 +57,13 @@ pub(crate) struct Backup {
     /// Reads and replays the whole backup, then prints the restorable ranges and any damage.
     #[arg(long, conflicts_with = "destination")]
     pub(super) verify: bool,
-    /// Replaces this file after a successful backup with its time, position and freshness, for the
-    /// textfile collector of Prometheus's node exporter. A failed backup only creates it, with the
+    /// Deletes old history from FOLDER before the copy: all that precedes the newest intact
+    /// snapshot older than this duration, such as 168h [default: keep everything].
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(conflicts_with_all = ["list", "verify"])]
+    keep: Option<Duration>,
+    /// Replaces this file after a completed copy with its time, position and freshness, for the
+    /// textfile collector of Prometheus's node exporter. A failed copy only creates it, with the
     /// time 0.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "verify"])]
     metrics_file: Option<PathBuf>,
@@ -102,17 +106,18 @@ pub(super) fn backup(out: &mut Output, args: &Backup, folder: &Path) -> Result<b
 /// Copies any data of `directory` that is missing from the backup in `folder`.
 fn extend(
     out: &mut Output,
-    Backup { directory, metrics_file, .. }: &Backup,
+    Backup { directory, keep, metrics_file, .. }: &Backup,
     folder: &Path,
 ) -> Result<bool, OfflineError> {
     let source = open_source(directory)?;
     reject_inside_data(folder)?;
 
-    // The copy starts after this time was read, so it has every write up to the time.
-    let started = Timestamp::now();
-    let served = last_served(&source);
+    // The copy starts after this observation, so it has every write that the source had served.
+    let freshness = Freshness::observe(&source);
     let log = check_source(&source, directory)?;
-    let is_running = is_data_directory(&source).then(|| has_running_server(&source));
+    if let Some(keep) = keep {
+        prune(&source, folder, *keep)?;
+    }
 
     let copying = show_size(folder.to_owned());
     let report = if is_data_directory(&source) {
@@ -129,10 +134,7 @@ fn extend(
     // The last entry of an idle server is old even if the backup is current, so the later of both
     // times counts. A clock that was ahead must not date the backup in the future.
     let written = time_at(&select(&inspect(folder)?, None, None)?.view, report.summary.last);
-    let data_time = served.max(written).map(|time| time.min(Timestamp::now()));
-    if let Some(warning) = staleness(directory, is_running, data_time, started) {
-        warn(warning);
-    }
+    let data_time = freshness.last_served.max(written).map(|time| time.min(Timestamp::now()));
     if resolve(folder).starts_with(resolve(directory)) {
         let folder = folder.display();
         let directory = directory.display();
@@ -149,16 +151,33 @@ fn extend(
         data_time: data_time.map(|time| format!("{time:.3}")),
     })?;
 
-    // The metrics come last, so that they only report a success if every step has succeeded.
+    // The metrics come last, so that they only report a copy whose every step has succeeded.
     match metrics_file {
         // Nothing was backed up, so this run does not count as a success.
         Some(path) if report.outcome == BackupOutcome::SourceBehind => record_failure(folder, path),
         Some(path) => {
+            let is_running = freshness.is_running;
             MetricsFile { folder, last: report.summary.last, data_time, is_running }.write(path)?;
         }
         None => {}
     }
+    freshness.check(data_time)?;
     Ok(true)
+}
+
+/// Deletes the history in `folder` that no restore of the last `keep` needs.
+fn prune(source: &Inspection, folder: &Path, keep: Duration) -> Result<(), OfflineError> {
+    let Ok(cutoff) = Timestamp::now().checked_sub(keep) else { return Ok(()) };
+    // A range starts after the record of its first snapshot, which is no newer than the next one.
+    let pruned = prune_backup(Arc::new(OsFileSystem), source, folder, |view, snapshot| {
+        let time = time_at(view, snapshot.index).or_else(|| time_after(view, snapshot))?;
+        Some(time < cutoff)
+    })?;
+    if let Some(base) = pruned {
+        let folder = folder.display();
+        tracing::info!("deleted the files of {folder} that precede record {}", base.index);
+    }
+    Ok(())
 }
 
 /// Opens the directory to back up. The error has a hint if its name looks like a mistyped flag.
@@ -183,35 +202,6 @@ fn check_source(source: &Inspection, directory: &Path) -> Result<CheckedLog, Off
         ));
     }
     Ok(log)
-}
-
-/// Returns when the running server of `source` last served writes, which it records as the
-/// modification time of its identity file. Without a server, that time may be the one of a copy.
-fn last_served(source: &Inspection) -> Option<Timestamp> {
-    let file = (is_data_directory(source) && has_running_server(source))
-        .then(|| source.path().join(IDENTITY_FILE))?;
-    file.metadata().and_then(|metadata| metadata.modified()).ok()?.try_into().ok()
-}
-
-/// Returns a warning if the server of `directory` was not up to date when the backup `started`.
-fn staleness(
-    directory: &Path,
-    is_running: Option<bool>,
-    data_time: Option<Timestamp>,
-    started: Timestamp,
-) -> Option<String> {
-    let directory = directory.display();
-    if !is_running? {
-        return Some(format!(
-            "no server is running on {directory}, so the backup lacks the writes that other \
-             servers have accepted since it stopped"
-        ));
-    }
-    let time = data_time.filter(|time| started.duration_since(*time) > MAX_SILENCE)?;
-    Some(format!(
-        "the server on {directory} has shown no contact with its ensemble since {time:.0}, so the \
-         backup may lack later writes; back up a server that serves clients"
-    ))
 }
 
 /// Shows the size of `folder` while the backup grows.

@@ -28,7 +28,8 @@ pub(super) struct MetricsFile<'a> {
     pub(super) last: u64,
     /// The time up to which the backup has every write, if that is known.
     pub(super) data_time: Option<Timestamp>,
-    /// Whether the source's server was running, or `None` if the source is a backup.
+    /// Whether the source's server was running, or `None` if that is unknown or the source is a
+    /// backup.
     pub(super) is_running: Option<bool>,
 }
 

@@ -4,6 +4,7 @@
 //! a server's sync mark and saved commit index, show how far the log must reach.
 
 use std::fs::File;
+use std::io::ErrorKind;
 
 use pinfold_replication::HardState;
 use pinfold_server::log_store::{REGISTER, decode_register};
@@ -40,10 +41,16 @@ pub(super) fn is_data_directory(directory: &Inspection) -> bool {
     directory.path().join(REGISTER).exists()
 }
 
-/// Returns `true` if a server holds the lock of `directory`.
-pub(super) fn has_running_server(directory: &Inspection) -> bool {
-    let is_locked = |file| flock(file, FlockOperation::NonBlockingLockShared) == Err(Errno::AGAIN);
-    File::open(directory.path().join(LOCK_FILE)).is_ok_and(is_locked)
+/// Returns whether a server holds the lock of `directory`, or `None` if the lock cannot be tested.
+pub(super) fn has_running_server(directory: &Inspection) -> Option<bool> {
+    let file = match File::open(directory.path().join(LOCK_FILE)) {
+        Ok(file) => file,
+        Err(error) => return (error.kind() == ErrorKind::NotFound).then_some(false),
+    };
+    match flock(file, FlockOperation::NonBlockingLockShared) {
+        Ok(()) => Some(false),
+        Err(errno) => (errno == Errno::AGAIN).then_some(true),
+    }
 }
 
 impl<'a> Expectation<'a> {

@@ -27,17 +27,22 @@ pub(crate) enum OfflineError {
     /// Data is damaged or missing, as the message explains.
     #[error("{0}")]
     Damaged(String),
+    /// The backup is complete, but its source may lack writes of its ensemble.
+    #[error("{0}")]
+    Stale(String),
     /// The request cannot be carried out, for the given reason.
     #[error("{0}")]
     Other(String),
 }
 
 impl OfflineError {
-    /// Returns the exit status for this error: 1 for damaged data and 2 otherwise.
+    /// Returns the exit status for this error: 1 for damaged data, 3 for a stale backup, and 2
+    /// otherwise.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             OfflineError::Storage(error) if error.is_damage() => 1,
             OfflineError::Damaged(_) => 1,
+            OfflineError::Stale(_) => 3,
             _ => 2,
         }
     }

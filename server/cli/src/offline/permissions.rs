@@ -16,58 +16,61 @@ const SET_GROUP_ID: u32 = 0o2000;
 const READ: u32 = 0o4;
 const SEARCH: u32 = 0o1;
 
-/// Extends the umask for a backup of `source` in `folder`. An existing backup keeps the permissions
-/// that the operator has given it.
+/// Extends the umask for a backup of `source` in `folder`. An existing backup keeps the access that
+/// the operator has given its group.
 pub(super) fn restrict_backup(source: &Path, folder: &Path) {
     if folder.join(IDENTITY_FILE).exists() {
         let group = inherited_group(folder).unwrap_or(getegid().as_raw());
-        extend_umask(denied_by_contents(folder, Some(group)));
-    } else {
-        let mask = mask_for_copy(&[source], folder, getegid().as_raw());
-        warn_if_group_is_excluded(mask, folder);
-        warn_if_group_gains_access(mask, source, folder);
-        extend_umask(mask);
+        extend_umask(can_read_contents(folder, Some(group)));
+        return;
     }
+    let is_shared = may_share_copy(&[source], folder, getegid().as_raw());
+    if is_shared {
+        warn_if_group_gains_access(source, folder);
+    } else {
+        warn_if_group_is_excluded(folder);
+    }
+    extend_umask(is_shared);
 }
 
 /// Extends the umask for a server's directory `target`, which is filled from `sources`. If root
 /// runs the command, it then gives the files to `owner`.
 pub(super) fn restrict_data_dir(sources: &[&Path], target: &Path, owner: Option<&Metadata>) {
     let owner = owner.filter(|_| geteuid().is_root());
-    let mut mask = mask_for_copy(sources, target, owner.map_or(getegid().as_raw(), Metadata::gid));
     // The operator has opened the directory to one group, which may take its backups.
     let is_for_group = target.metadata().is_ok_and(|metadata| metadata.mode() & 0o057 == 0o050);
-    if is_for_group || owner.is_some_and(is_shared_with_group) {
-        mask.remove(Mode::RWXG);
+    let is_shared = is_for_group
+        || owner.is_some_and(is_shared_with_group)
+        || may_share_copy(sources, target, owner.map_or(getegid().as_raw(), Metadata::gid));
+    if !is_shared {
+        warn_if_group_is_excluded(target);
     }
-    warn_if_group_is_excluded(mask, target);
-    extend_umask(mask);
+    extend_umask(is_shared);
 }
 
-fn extend_umask(mask: Mode) {
+/// Closes all new files to other users, and also to their group unless `is_shared` is `true`.
+fn extend_umask(is_shared: bool) {
     let previous = umask(Mode::RWXG | Mode::RWXO);
-    umask(previous | mask);
+    if is_shared {
+        umask(previous | Mode::RWXO);
+    } else {
+        umask(previous | Mode::RWXG | Mode::RWXO);
+    }
 }
 
-/// Returns the umask that keeps users who cannot read `sources` from reading a copy in `target`.
+/// Returns `true` if the group of a copy in `target` may read it, because it can read `sources`.
 /// The copy belongs to `group`, unless `target` passes on its own.
-fn mask_for_copy(sources: &[&Path], target: &Path, group: u32) -> Mode {
-    let has_chosen_group = inherited_group(target).is_some();
-    let mut mask = Mode::empty();
-    for source in sources {
-        let mut denied = denied_by_contents(source, Some(group));
-        // A private ancestor protects the source too.
-        for ancestor in resolve(source).ancestors().skip(1) {
-            denied |= denied_by(ancestor, SEARCH, Some(group));
-        }
-        if has_chosen_group {
-            // That group takes the place of the source's. Ancestors do not count for it, because
-            // systemd keeps the data of a dynamic user below a directory that only root can enter.
-            denied.set(Mode::RWXG, denied_by_contents(source, None).contains(Mode::RWXG));
-        }
-        mask |= denied;
+fn may_share_copy(sources: &[&Path], target: &Path, group: u32) -> bool {
+    if inherited_group(target).is_some() {
+        // That group takes the place of the source's. Ancestors do not count for it, because
+        // systemd keeps the data of a dynamic user below a directory that only root can enter.
+        return sources.iter().all(|source| can_read_contents(source, None));
     }
-    mask
+    sources.iter().all(|source| {
+        // A private ancestor protects the source too.
+        can_read_contents(source, Some(group))
+            && resolve(source).ancestors().skip(1).all(|dir| grants(dir, SEARCH, Some(group)))
+    })
 }
 
 /// Returns the group that a set-group-ID directory gives to new files in `target`.
@@ -76,10 +79,9 @@ fn inherited_group(target: &Path) -> Option<u32> {
     (directory.mode() & SET_GROUP_ID != 0).then_some(directory.gid())
 }
 
-fn warn_if_group_gains_access(mask: Mode, source: &Path, folder: &Path) {
+fn warn_if_group_gains_access(source: &Path, folder: &Path) {
     let Some(group) = inherited_group(folder) else { return };
-    let is_closed = |path: &Path| denied_by(path, SEARCH, Some(group)).contains(Mode::RWXG);
-    if !mask.contains(Mode::RWXG) && resolve(source).ancestors().any(is_closed) {
+    if !resolve(source).ancestors().all(|path| grants(path, SEARCH, Some(group))) {
         warn(format_args!(
             "the group of {} may read the backup, although it cannot read the source; to prevent \
              that, run `chmod -R g-rwx` on that directory",
@@ -88,8 +90,8 @@ fn warn_if_group_gains_access(mask: Mode, source: &Path, folder: &Path) {
     }
 }
 
-fn warn_if_group_is_excluded(mask: Mode, target: &Path) {
-    if mask.contains(Mode::RWXG) && inherited_group(target).is_some() {
+fn warn_if_group_is_excluded(target: &Path) {
+    if inherited_group(target).is_some() {
         warn(format_args!(
             "the group of {} cannot read the new files, because only its owner can read the \
              source; to share them, run `chmod -R g+rX` on that directory",
@@ -98,28 +100,24 @@ fn warn_if_group_is_excluded(mask: Mode, target: &Path) {
     }
 }
 
-/// Returns the classes of users who cannot read the file or the data directory `source`.
-fn denied_by_contents(source: &Path, group: Option<u32>) -> Mode {
+/// Returns `true` if the members of `group` can read the file or the data directory `source`.
+fn can_read_contents(source: &Path, group: Option<u32>) -> bool {
     if !source.is_dir() {
-        return denied_by(source, READ, group);
+        return grants(source, READ, group);
     }
-    denied_by(source, SEARCH, group)
-        | denied_by(&source.join(IDENTITY_FILE), READ, group)
-        | denied_by(&source.join("log"), READ | SEARCH, group)
-        | denied_by(&source.join("snapshots"), READ | SEARCH, group)
+    grants(source, SEARCH, group)
+        && grants(&source.join(IDENTITY_FILE), READ, group)
+        && grants(&source.join("log"), READ | SEARCH, group)
+        && grants(&source.join("snapshots"), READ | SEARCH, group)
 }
 
-/// Returns the classes of users who lack the permissions `needed` on `path`. The group's class
-/// stands for the members of `group`, which defaults to the group of `path`.
-fn denied_by(path: &Path, needed: u32, group: Option<u32>) -> Mode {
-    let mut denied = Mode::empty();
-    if let Ok(metadata) = path.metadata() {
-        let is_own_group = group.is_none_or(|group| group == metadata.gid());
-        let group_bits = if is_own_group { metadata.mode() >> 3 } else { metadata.mode() };
-        denied.set(Mode::RWXG, group_bits & needed != needed);
-        denied.set(Mode::RWXO, metadata.mode() & needed != needed);
-    }
-    denied
+/// Returns `true` unless `path` denies the permissions `needed` to the members of `group`, which
+/// defaults to the group of `path`.
+fn grants(path: &Path, needed: u32, group: Option<u32>) -> bool {
+    let Ok(metadata) = path.metadata() else { return true };
+    let is_own_group = group.is_none_or(|group| group == metadata.gid());
+    let bits = if is_own_group { metadata.mode() >> 3 } else { metadata.mode() };
+    bits & needed == needed
 }
 
 /// Returns `true` if the owner or the group of a directory shows which user runs the server.

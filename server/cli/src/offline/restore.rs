@@ -194,7 +194,7 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
 /// can still acknowledge writes that the restored directory would lack.
 fn open_source(source: &Path) -> Result<Inspection, OfflineError> {
     let opened = inspect_despite_identity(source)?;
-    if is_data_directory(&opened) && has_running_server(&opened) {
+    if is_data_directory(&opened) && has_running_server(&opened) == Some(true) {
         let problem = "a server is running on this data directory; stop it first, or copy its \
                        data with `pinfold backup` and restore from the backup";
         return Err(error_at(source, problem));

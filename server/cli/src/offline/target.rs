@@ -6,13 +6,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 
+use pinfold_server::internal::read_myid;
 use pinfold_server::log_store::{REGISTER, adopt};
 use pinfold_state::StateMachine;
 use pinfold_storage::{Claim, DataDir, OsFileSystem};
 
 use super::output::{OfflineError, error_at, other_error};
 use super::permissions::{create_ancestors, hand_over, names_server_user, restrict_data_dir};
-use crate::input::read_small_file;
 use crate::output::Progress;
 
 /// The name of the file that holds the server ID. ZooKeeper uses the same name.
@@ -160,13 +160,12 @@ pub(super) fn resolve(path: &Path) -> PathBuf {
 }
 
 /// Reads the server ID in `dir`. Returns `None` if there is no `myid` file.
-fn read_id(dir: &Path) -> Result<Option<u64>, OfflineError> {
+pub(super) fn read_id(dir: &Path) -> Result<Option<u64>, OfflineError> {
     let path = dir.join(MYID);
     if !path.exists() {
         return Ok(None);
     }
-    let text = read_small_file(&path).map_err(|error| error_at(&path, error))?;
-    let line = text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().trim();
+    let line = read_myid(dir).map_err(|error| error_at(&path, error))?;
     let invalid = |_| error_at(&path, format_args!("{line:?} is not a valid server ID"));
     line.parse().map(Some).map_err(invalid)
 }

@@ -17,6 +17,7 @@ pub(super) use compression::is_snapshot;
 use files::Files;
 use pinfold_state::StateMachine;
 use pinfold_state::zookeeper::{Adopted, History, password, write_snapshot};
+use pinfold_storage::{FileSystem, OsFileSystem};
 use rustix::process::geteuid;
 use serde_json::json;
 
@@ -195,7 +196,8 @@ pub(crate) fn export(
 
     // The snapshot gets its final name only once it is complete and synced.
     tracing::info!("writing the snapshot {}", path.display());
-    let written = fs::create_dir_all(&version_dir).and_then(|()| {
+    let written = OsFileSystem.create_private_dir(directory).and_then(|()| {
+        fs::create_dir_all(&version_dir)?;
         // A leftover file would keep its permissions.
         if temporary.symlink_metadata().is_ok() {
             fs::remove_file(&temporary)?;
@@ -246,16 +248,15 @@ fn print_export_summary(
     Ok(())
 }
 
-/// Makes the export in `directory` as private as `source`, unless that would lock out ZooKeeper,
+/// Makes the export in `directory` as private as `source`, and warns if that locks out ZooKeeper,
 /// whose user `owner` shows. Only root can give files to another user.
 fn restrict_export(source: &Path, directory: &Path, owner: Option<&fs::Metadata>) {
+    restrict_data_dir(&[source], directory, owner);
     let user = geteuid();
-    if user.is_root() || owner.is_none_or(|owner| owner.uid() == user.as_raw()) {
-        restrict_data_dir(&[source], directory, owner);
-    } else {
+    if !user.is_root() && owner.is_some_and(|owner| owner.uid() != user.as_raw()) {
         warn(format_args!(
-            "{} belongs to another user, so only its permissions and the umask protect the \
-             snapshot; export as root to make the snapshot private to that user",
+            "{} belongs to another user, who may be unable to read the snapshot; give the files to \
+             that user with `chown -R`, or export as root",
             directory.display()
         ));
     }

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use pinfold_server::internal::read_myid;
 use pinfold_server::{Config, ServerError};
+use pinfold_storage::{DataDir, OsFileSystem};
 
 use super::pod;
 
@@ -15,6 +17,12 @@ const DATA_DIR: &str = "ZOO_DATA_DIR";
 const MY_ID: &str = "ZOO_MY_ID";
 const SERVERS: &str = "ZOO_SERVERS";
 const PLACE: &str = "the ZOO_* variables";
+/// The client address of a container whose variables name none.
+const DEFAULT_ADDRESS: &str = "0.0.0.0:2181";
+/// The variable with which Bitnami's image turns on authentication.
+const ENABLE_AUTH: &str = "ZOO_ENABLE_AUTH";
+/// The variable that lists the members for Confluent's image.
+const CONFLUENT_SERVERS: &str = "ZOOKEEPER_SERVERS";
 
 /// The variables that hold one value, each with its key in zoo.cfg.
 const SETTINGS: [(&str, &str); 12] = [
@@ -37,14 +45,14 @@ const LISTS: [(&str, &str); 2] =
     [(SERVERS, "server.1=zoo1:2888:3888;2181"), ("ZOO_CFG_EXTRA", "snapCount=50000")];
 
 /// The variables that show that the environment was written for Confluent's ZooKeeper image.
-const CONFLUENT: [&str; 3] = ["ZOOKEEPER_CLIENT_PORT", "ZOOKEEPER_SERVERS", "ZOOKEEPER_SERVER_ID"];
+const CONFLUENT: [&str; 3] = ["ZOOKEEPER_CLIENT_PORT", CONFLUENT_SERVERS, "ZOOKEEPER_SERVER_ID"];
 
 /// The `ZOO_*` variables of this process.
 pub(super) struct ImageVariables {
     /// The variables that are not empty and have had no effect yet.
     unused: BTreeMap<String, String>,
-    /// The names of the variables that would configure Confluent's image.
-    foreign: Vec<String>,
+    /// The variables that would configure Confluent's image.
+    foreign: BTreeMap<String, String>,
     /// Whether the members of the ensemble come from `ZOO_SERVERS`.
     lists_servers: bool,
     /// Whether the environment is that of a server's container. Elsewhere, a stray variable such as
@@ -62,11 +70,11 @@ impl ImageVariables {
         // Kubernetes sets ZOO_PORT=tcp://ADDRESS in every pod if a service is named `zoo`.
         let is_setting = |value: &str| !value.is_empty() && !value.starts_with("tcp://");
         let settings = variables.filter(|(_, value)| is_setting(value));
-        let (unused, others): (BTreeMap<_, _>, _) =
+        let (unused, mut foreign): (BTreeMap<_, _>, _) =
             settings.partition(|(name, _)| name.starts_with("ZOO_"));
-        let is_confluent = CONFLUENT.iter().any(|name| others.contains_key(*name));
+        let is_confluent = CONFLUENT.iter().any(|name| foreign.contains_key(*name));
         let is_foreign = |name: &String| name.starts_with("ZOOKEEPER_") || name == "KAFKA_OPTS";
-        let foreign = others.into_keys().filter(|name| is_confluent && is_foreign(name)).collect();
+        foreign.retain(|name, _| is_confluent && is_foreign(name));
         let is_container = [CONF_DIR, MY_ID, SERVERS].iter().any(|name| unused.contains_key(*name));
         ImageVariables { unused, foreign, lists_servers: false, is_container }
     }
@@ -109,7 +117,47 @@ impl ImageVariables {
         {
             (*name).clone_into(place);
         }
-        config
+        let mut config = config?;
+
+        // The official image lists the server itself, with port 2181, unless it is given a list.
+        let names_port = lines.iter().any(|(_, line)| line.starts_with("clientPort="));
+        if !names_port && config.tls.listen.is_none() {
+            DEFAULT_ADDRESS.clone_into(&mut config.listen);
+        }
+        if !config.standalone_enabled && config.ensemble.members().next().is_none() {
+            tracing::warn!("no server is listed in {SERVERS}, so this server runs standalone");
+            config.standalone_enabled = true;
+        }
+        Ok(config)
+    }
+
+    /// Fails if ignoring a variable of another image would open the server to every client, or
+    /// would start an empty service beside an ensemble.
+    pub(super) fn reject_unsafe(&self, config: &Config) -> Result<(), ServerError> {
+        let is_on = |value: &&String| {
+            !["false", "no", "off", "0"].iter().any(|off| value.eq_ignore_ascii_case(off))
+        };
+        if let Some(value) = self.unused.get(ENABLE_AUTH).filter(is_on)
+            && self.is_container
+            && config.sasl.enforced_schemes().is_none()
+        {
+            let reason = "Pinfold does not read the variables of Bitnami's image, so every client \
+                          would be admitted; set java.security.auth.login.config and \
+                          sessionRequireClientSASLAuth=true, or remove the variable";
+            return Err(invalid(ENABLE_AUTH, value, reason));
+        }
+
+        if let Some(list) = self.foreign.get(CONFLUENT_SERVERS)
+            && count_members(list) > 1
+            && config.ensemble.members().next().is_none()
+            && DataDir::is_blank(&OsFileSystem, &config.data_dir)
+        {
+            let reason = "Pinfold does not read the variables of Confluent's image, so this server \
+                          would serve an empty tree alone; list the members in ZOO_SERVERS and set \
+                          ZOO_MY_ID, or remove the variable to start a new standalone server";
+            return Err(invalid(CONFLUENT_SERVERS, list, reason));
+        }
+        Ok(())
     }
 
     /// Writes `ZOO_MY_ID` to the `myid` file of an ensemble's member. As in the official image, an
@@ -118,16 +166,16 @@ impl ImageVariables {
         if !config.ensemble.has_peers() {
             return Ok(());
         }
-        let stored = std::fs::read_to_string(config.data_dir.join("myid")).unwrap_or_default();
+        let stored = read_myid(&config.data_dir).unwrap_or_default();
         let reason = "must be the N of this server's server.N entry";
         let Some(value) = self.unused.get(MY_ID) else {
             let is_required = self.lists_servers && stored.is_empty();
             return if is_required { Err(invalid(MY_ID, "", reason)) } else { Ok(()) };
         };
-        if stored.trim().is_empty() {
+        if stored.is_empty() {
             let id = value.parse().ok().filter(|id| config.ensemble.member(*id).is_some());
             pod::write_id(config, id.ok_or_else(|| invalid(MY_ID, value, reason))?)?;
-        } else if stored.trim() != value {
+        } else if stored != *value {
             return Ok(());
         }
         self.unused.remove(MY_ID);
@@ -159,10 +207,19 @@ impl ImageVariables {
             tracing::warn!(
                 "ignoring {}: Pinfold does not read the variables of Confluent's image{effect}; \
                  use ZOO_SERVERS, ZOO_MY_ID and ZOO_CFG_EXTRA, or a zoo.cfg",
-                self.foreign.join(", ")
+                Vec::from_iter(self.foreign.into_keys()).join(", ")
             );
         }
     }
+}
+
+/// Counts the `HOST:PORT:PORT` entries of `list`. Applications use the same variable for a list of
+/// client addresses, which have one port each.
+fn count_members(list: &str) -> usize {
+    let has_two_ports = |entry: &&str| {
+        entry.rsplit(']').next().is_some_and(|ports| ports.matches(':').count() >= 2)
+    };
+    list.split([';', ',', ' ']).filter(has_two_ports).count()
 }
 
 /// Checks that `entry` is `KEY=VALUE`. zoo.cfg would take any other text for an unknown setting,
@@ -217,6 +274,43 @@ mod tests {
         let port = ("ZOO_PORT", "2182");
         assert!(!variables(&[port, (DATA_DIR, "/data")]).has_settings());
         assert!(variables(&[port, (MY_ID, "1")]).has_settings());
+    }
+
+    #[test]
+    fn port_2181_is_implied_unless_a_variable_names_a_port() {
+        for (extra, expected) in
+            [("snapCount=7", DEFAULT_ADDRESS), ("secureClientPort=2281", ""), ("clientPort=0", "")]
+        {
+            let config = variables(&[(MY_ID, "1"), ("ZOO_CFG_EXTRA", extra)]).config(true).unwrap();
+            assert_eq!(config.listen, expected, "{extra}");
+        }
+    }
+
+    #[test]
+    fn variable_of_another_image_is_refused_only_if_ignoring_it_is_unsafe() {
+        let dir = tempfile::tempdir().unwrap();
+        let refusal = |pairs: &[(&str, &str)]| {
+            let container = [(MY_ID, "1"), (DATA_DIR, dir.path().to_str().unwrap())];
+            let mut variables = variables(&[&container, pairs].concat());
+            let config = variables.config(true).unwrap();
+            variables.reject_unsafe(&config).err().map(|error| error.to_string())
+        };
+        let auth = (ENABLE_AUTH, "yes");
+        let ensemble = (CONFLUENT_SERVERS, "a:2888:3888;b:2888:3888");
+        assert!(refusal(&[auth]).unwrap().contains("sessionRequireClientSASLAuth=true"));
+        assert!(refusal(&[ensemble]).unwrap().contains("list the members in ZOO_SERVERS"));
+
+        for pairs in [
+            &[(ENABLE_AUTH, "no")][..],
+            &[auth, ("ZOO_CFG_EXTRA", "sessionRequireClientSASLAuth=true")],
+            &[(CONFLUENT_SERVERS, "a:2888:3888")],
+            &[(CONFLUENT_SERVERS, "[::1]:2181,[::2]:2181")],
+            &[ensemble, (SERVERS, THREE)],
+        ] {
+            assert_eq!(refusal(pairs), None, "{pairs:?}");
+        }
+        pinfold_server::Server::builder().data_dir(&dir).start().unwrap().stop().unwrap();
+        assert_eq!(refusal(&[ensemble]), None, "a server with data must keep starting");
     }
 
     #[test]

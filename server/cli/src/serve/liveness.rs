@@ -26,19 +26,15 @@ pub(super) fn check(config: &Config) -> Result<(), String> {
     let failure = |error| format!("the server does not respond on {address}: {error}");
     // A container's health check does not see the options of its server, such as --listen.
     let hosts = std::env::var("PINFOLD_HOSTS").unwrap_or_default();
+    if address.is_empty() && hosts.is_empty() {
+        // A member without a client port still votes, and a restart would not open one.
+        let unreachable = "the settings name no client port, and the admin server does not respond";
+        return ask_admin_server(config).unwrap_or_else(|| Err(unreachable.to_owned()));
+    }
     let connection = connect(address).or_else(|error| connect(&hosts).map_err(|_| error));
     connection.and_then(|stream| check_client_port(stream, request)).map_err(failure)?;
-    match stall_report(config) {
-        Some(report) => Err(report),
-        None => Ok(()),
-    }
-}
-
-/// Returns the response of a server to `srvr`.
-pub(super) fn server_status(address: impl ToSocketAddrs) -> io::Result<String> {
-    let mut stream = connect(address)?;
-    stream.write_all(b"srvr")?;
-    read_response(stream)
+    // A server can run without its admin server.
+    ask_admin_server(config).unwrap_or(Ok(()))
 }
 
 /// Waits until the server closes the connection. A server that is at its connection limit does so
@@ -56,9 +52,8 @@ fn check_client_port(mut stream: TcpStream, request: &str) -> io::Result<()> {
     }
 }
 
-/// Returns the reason with which `/livez` fails. A server can run without its admin server, so a
-/// failure to reach that is not reported.
-fn stall_report(config: &Config) -> Option<String> {
+/// Returns the result of `/livez`, or `None` if the admin server cannot be reached.
+fn ask_admin_server(config: &Config) -> Option<Result<(), String>> {
     let admin = &config.admin;
     if admin.enabled != Some(true) || admin.force_https {
         return None;
@@ -67,7 +62,8 @@ fn stall_report(config: &Config) -> Option<String> {
     stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n").ok()?;
     let response = read_response(stream).ok()?;
     let (head, body) = response.split_once("\r\n\r\n")?;
-    (head.split(' ').nth(1) == Some("503")).then(|| body.trim_end().to_owned())
+    let is_stalled = head.split(' ').nth(1) == Some("503");
+    Some(if is_stalled { Err(body.trim_end().to_owned()) } else { Ok(()) })
 }
 
 /// Connects to a server. A wildcard address stands for this machine.

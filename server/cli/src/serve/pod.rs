@@ -2,9 +2,9 @@
 
 use std::{fs, io};
 
-use pinfold_server::internal::check_revocation_flag;
+use pinfold_server::internal::{check_protections, read_myid};
 use pinfold_server::{Config, ServerError};
-use pinfold_storage::Error;
+use pinfold_storage::{Error, FileSystem, OsFileSystem};
 
 /// Returns the ID of the server in the pod `name`. Ordinals start at 0 and IDs at 1.
 pub(super) fn server_id(name: &str) -> Result<u64, &'static str> {
@@ -16,18 +16,19 @@ pub(super) fn server_id(name: &str) -> Result<u64, &'static str> {
 /// Writes `id` to the `myid` file in the data directory. Fails if the file contains another ID,
 /// because the volume then belongs to another server.
 pub(super) fn write_id(config: &Config, id: u64) -> Result<(), ServerError> {
-    check_revocation_flag(config, id)?;
+    check_protections(config, id)?;
     let data_dir = &config.data_dir;
     let path = data_dir.join("myid");
-    let text = match fs::read_to_string(&path) {
+    let stored = match read_myid(data_dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         result => {
             result.map_err(|source| Error::Io { action: "read", path: path.clone(), source })?
         }
     };
-    match text.lines().next().unwrap_or_default().trim() {
+    match stored.as_str() {
         // The file is not synced. If a crash leaves it empty, the next start writes it again.
-        "" => fs::create_dir_all(data_dir)
+        "" => OsFileSystem
+            .create_private_dir(data_dir)
             .and_then(|()| fs::write(&path, format!("{id}\n")))
             .map_err(|source| Error::Unwritable { path: data_dir.clone(), source }.into()),
         line if line.parse() == Ok(id) => Ok(()),

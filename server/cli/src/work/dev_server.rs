@@ -1,6 +1,8 @@
 //! The temporary server of `pinfold work --dev`.
 
 use std::error::Error;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -34,7 +36,10 @@ impl DevServer {
 /// A server rejects a client that has seen a higher zxid than its own. A program that stays up
 /// across a restart would therefore wait out its session before it opened a new one.
 fn create_data_dir() -> Result<TempDir, Box<dyn Error>> {
-    let data = TempDir::with_prefix("pinfold-")?;
+    let data = tempfile::Builder::new()
+        .prefix("pinfold-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir()?;
     let claim = DataDir::claim_to_restore(Arc::new(OsFileSystem), data.path(), None)?;
     adopt(claim, 1, &StateMachine::new())?;
     Ok(data)

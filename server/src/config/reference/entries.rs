@@ -41,14 +41,12 @@ pub const TOPICS: &[Topic] = &[
 ];
 
 const CLIENT_PORTS: &[SettingDoc] = settings! {
-    /// The plaintext client port. It is disabled if the value is 0 or -1, or if only
-    /// a TLS port is configured. A client address in this server's `server.<id>` line must agree
-    /// with it. The default does not apply to a member that has a `dynamicConfigFile` and
-    /// `ssl.keyStore.location`, but no `client.portUnification`. Without any client port, such a
-    /// member opens none and logs an error. Only read from zoo.cfg.
-    "clientPort" = "2181";
+    /// The plaintext client port. 0 or -1 disables it. A client address in this server's
+    /// `server.<id>` line also opens it, and must agree with it. If nothing names a client port, a
+    /// standalone server refuses to start. A member then votes, logs an error and is not ready.
+    "clientPort";
     /// The address on which the plaintext port listens, instead of all interfaces. Requires
-    /// `clientPort`. Only read from zoo.cfg.
+    /// `clientPort`.
     "clientPortAddress";
     /// The client port that only accepts TLS. 0 or -1 disables it. A secure client address in this
     /// server's `server.<id>` line also opens it, and must agree with it. Only read from zoo.cfg.
@@ -89,14 +87,14 @@ const STORAGE: &[SettingDoc] = settings! {
     /// deletes no data. `pinfold work --dev` and an embedded server without a data directory set it
     /// themselves.
     "pinfold.temporary" = "false";
-    /// Whether a server with an empty data directory may help bootstrap a new ensemble. With
-    /// `false`, the directory must contain a file named `initialize`, so a lost disk is not
-    /// mistaken for a new one.
+    /// Whether a server with an empty data directory may start a new service, alone or as part of
+    /// an ensemble. With `false`, the directory must contain a file named `initialize`, so a lost
+    /// disk is not mistaken for a new one.
     "db.autocreate" = "true";
     /// Whether every voter must be reachable and empty before a new ensemble is bootstrapped. With
     /// `false`, a majority suffices, so two empty servers can start a second ensemble while the
     /// third server, which has the data, is down.
-    "pinfold.bootstrapNeedsAllVoters" = "false";
+    "pinfold.bootstrapNeedsAllVoters" = "true";
     /// Whether the server repairs a damaged or missing log, vote register or identity file by
     /// itself. With `false`, it stops and names the file. A damaged snapshot is always replaced.
     "pinfold.autoRepair" = "true";
@@ -144,7 +142,7 @@ const ENSEMBLE: &[SettingDoc] = settings! {
     /// servers.
     "pinfold.electionTimeoutMs" = "500" in "ms";
     /// Whether to listen for peers on all interfaces instead of on the address in this server's
-    /// `server.<id>` line.
+    /// `server.<id>` line. With `false`, the peer port opens once the name in that line resolves.
     "quorumListenOnAllIPs" = "false";
     /// Whether a server without a leader keeps serving reads to clients that accept read-only mode.
     /// Those reads may be stale.
@@ -224,7 +222,9 @@ const CONTAINERS: &[SettingDoc] = settings! {
 
 const AUTHENTICATION: &[SettingDoc] = settings! {
     /// **Warning:** `yes` disables all ACL checks, which gives every client full access. The server
-    /// then logs a warning at each start. No other value has an effect, not even `true`.
+    /// then logs a warning at each start. No other value has an effect, not even `true`. As in
+    /// ZooKeeper, `yes` is ignored after `zookeeper.skipACL` in zoo.cfg, and after `-DskipACL` in
+    /// the environment variables.
     "skipACL" = "no";
     /// Whether clients may authenticate with a user name and password through the `digest` scheme.
     "DigestAuthenticationProvider.enabled" = "true";
@@ -442,6 +442,7 @@ pub const DEFAULTS_WITHOUT_FILE: &[(&str, &str, &str)] = &[
     ("tickTime", "2000", "2000"),
     ("maxClientCnxns", "0", "60"),
     ("4lw.commands.whitelist", "*", "srvr"),
+    ("enforceQuota", "true", "true"),
 ];
 
 /// The ZooKeeper settings that have no effect and do not cause a warning.

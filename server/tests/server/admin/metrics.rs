@@ -303,3 +303,13 @@ fn https_port_alone_or_http_port_minus_one_opens_no_plain_port() {
     assert!(!has_endpoint("metricsProvider.httpPort=-1\nmetricsProvider.httpsPort=7443"));
     assert!(has_endpoint("metricsProvider.httpPort=-1\nmetricsProvider.httpPort=7000"));
 }
+
+#[test]
+fn endpoint_of_a_server_without_a_zoo_cfg_uses_the_host_of_the_client_port() {
+    let class = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+    let builder = pinfold_server::Server::builder().property("metricsProvider.className", class);
+    let server =
+        builder.unwrap().property("metricsProvider.httpPort", "0").unwrap().start().unwrap();
+    let address = server.metrics_address().unwrap();
+    assert!(address.starts_with("127.0.0.1:"), "{address}");
+}

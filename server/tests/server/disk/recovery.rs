@@ -227,9 +227,8 @@ fn voter_that_only_one_file_lists_is_reported_as_missing() {
 }
 
 #[test]
-fn empty_majority_waits_for_the_last_voter_if_all_are_needed() {
-    let settings = format!("{ALL_WORDS}pinfold.bootstrapNeedsAllVoters=true\n");
-    let mut ensemble = Ensemble::with(3, &settings);
+fn empty_majority_waits_for_the_last_voter() {
+    let mut ensemble = Ensemble::with(3, ALL_WORDS);
     ensemble.connect(2).create("/kept", "");
     let addresses = [ensemble.address(0), ensemble.address(1)];
     for index in 0..3 {

@@ -3,6 +3,8 @@
 //! The state in these tests is the concatenated data of all records, so a restored state shows
 //! exactly which history it came from.
 
+mod pruning;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::ops::RangeInclusive;

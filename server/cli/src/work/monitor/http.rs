@@ -16,6 +16,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use pinfold_server::exposition;
+use pinfold_server::internal::bind;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -32,9 +33,9 @@ const MAX_HEAD_BYTES: usize = 16 << 10;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// Binds `address`, and serves it in the background.
+/// Binds `address`, and serves it in the background. `0.0.0.0` includes IPv6, as for a server.
 pub(super) async fn listen(address: &str, monitor: Monitor) -> io::Result<()> {
-    let listener = TcpListener::bind(address).await?;
+    let listener = TcpListener::from_std(bind(address)?)?;
     tracing::info!(address = %listener.local_addr()?, "serving /metrics, /livez and /readyz");
     tokio::spawn(async move {
         let mut connections = VecDeque::<JoinHandle<()>>::new();

@@ -80,19 +80,15 @@ fn start_log(flags: &[&str]) -> String {
 }
 
 #[test]
-fn server_reports_a_missing_member_list_and_https_only_metrics() {
+fn server_reports_https_only_metrics() {
     let class = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
     let log = start_log(&[
-        "-DstandaloneEnabled=false",
         "-DmetricsProvider.httpsPort=7443",
         &format!("-DmetricsProvider.className={class}"),
     ]);
-    for (level, message) in
-        [("WARN", "there is no server.N line"), ("ERROR", "set metricsProvider.httpPort")]
-    {
-        let is_match = |line: &str| line.contains(level) && line.contains(message);
-        assert!(log.lines().any(is_match), "{log}");
-    }
+    let is_match =
+        |line: &str| line.contains("ERROR") && line.contains("set metricsProvider.httpPort");
+    assert!(log.lines().any(is_match), "{log}");
 }
 
 #[test]

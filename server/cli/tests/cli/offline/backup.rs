@@ -4,6 +4,7 @@
 
 mod live_clients;
 mod permissions;
+mod retention;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -488,11 +489,58 @@ fn data_time_advances_only_while_the_source_has_its_ensemble() {
     ensemble.stop(1);
     ensemble.stop(2);
     wait_until(&|| back_up().1.contains("has shown no contact with its ensemble"));
+    assert_eq!(scratch.run(&line).status, Some(3));
     let seconds = back_up().0.as_second();
     let metrics = scratch.path("backup.prom");
     let metrics = fs::read_to_string(metrics).unwrap();
     let sample = metrics.lines().find(|line| line.starts_with("pinfold_backup_data_timestamp"));
     assert!(sample.unwrap().ends_with(&format!(" {seconds}")), "{metrics}");
+}
+
+#[test]
+fn stopped_member_is_copied_but_fails_the_backup() {
+    let scratch = Scratch::new();
+    let mut ensemble = Ensemble::of(3);
+    ensemble.connect(0).create("/written", "");
+    ensemble.stop(0);
+    let data = ensemble.config(0).data_dir;
+    let result = scratch.run(&format!("backup {} backup", data.display()));
+    assert_eq!(result.status, Some(3), "{result:?}");
+    assert!(result.out.starts_with("backup: records 1 to"), "{result:?}");
+    assert!(result.err.contains("back up a server that serves clients"), "{result:?}");
+
+    scratch.json("backup backup copy");
+    assert!(scratch.restore("copy").1.contains(&"/written".into()));
+}
+
+#[test]
+fn stopped_observer_fails_the_backup_but_its_sole_voter_does_not() {
+    let scratch = Scratch::new();
+    let mut ensemble = Ensemble::mixed(1, 1, "standaloneEnabled=false\n");
+    ensemble.connect(1).create("/written", "");
+    let statuses = [1, 0].map(|index| {
+        ensemble.stop(index);
+        let data = ensemble.config(index).data_dir;
+        scratch.run(&format!("backup {} backup{index}", data.display())).status
+    });
+    assert_eq!(statuses, [Some(3), Some(0)]);
+}
+
+#[test]
+fn myid_is_read_in_the_encodings_of_zoo_cfg() {
+    let scratch = Scratch::populated();
+    let mut ensemble = Ensemble::prepared(2, 0, "");
+    let encoded: [&[u8]; 2] = [b"\xef\xbb\xbf1\r\n", b"\xff\xfe2\0\r\0\n\0"];
+    for (folder, myid) in ensemble.folders.iter().zip(encoded) {
+        fs::write(folder.path().join("myid"), myid).unwrap();
+    }
+    let second = ensemble.folders[1].path().display();
+    let restored = scratch.run(&format!("restore backup {second}"));
+    assert_eq!(restored.status, Some(0), "{restored:?}");
+
+    ensemble.start(1);
+    ensemble.start(0);
+    ensemble.connect(0).create("/written", "");
 }
 
 #[test]

@@ -1,7 +1,9 @@
-//! Tests of who can read the result of a backup, a restore or a conversion.
+//! Tests of who can read a server's files, and the result of a backup, a restore or a conversion.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+
+use pinfold_server::Server;
 
 use super::{Scratch, files, tree};
 
@@ -36,6 +38,65 @@ impl Scratch {
         let expected = expected & self.default_mode();
         for path in tree(&self.path(name)).keys() {
             assert_eq!(path.metadata().unwrap().mode() & 0o044, expected, "{path:?}");
+        }
+    }
+}
+
+#[test]
+fn server_shares_its_files_only_with_the_group_of_a_provided_directory() {
+    let scratch = Scratch::new();
+    scratch.directory("provided", 0o755);
+    scratch.directory("volume", 0o2777);
+    for (name, group_bits) in [("parent/new", 0), ("provided", 0o050), ("volume/new", 0o050)] {
+        scratch.create(name, "/secret");
+        assert_eq!(scratch.mode(name) & 0o050, group_bits & scratch.default_mode(), "{name}");
+        scratch.assert_readers(name, GROUP_READ);
+    }
+    assert_eq!(scratch.mode("parent/new") & 0o777, 0o700);
+    assert_eq!(scratch.mode("volume/new") & 0o007, 0);
+    assert_eq!(scratch.mode("parent") & 0o777, scratch.default_mode() & 0o777);
+}
+
+#[test]
+fn temporary_directory_log_directory_and_audit_file_are_closed_to_others() {
+    let scratch = Scratch::new();
+    let temporary = Server::start().unwrap();
+    assert_eq!(temporary.data_dir().metadata().unwrap().mode() & 0o077, 0);
+
+    let mut builder = Server::builder().data_dir(scratch.path("data"));
+    for (key, name) in [("dataLogDir", "logs"), ("pinfold.auditFile", "audit")] {
+        builder = builder.property(key, scratch.path(name).to_str().unwrap()).unwrap();
+    }
+    builder.property("audit.enable", "true").unwrap().start().unwrap().stop().unwrap();
+    assert_eq!(scratch.mode("logs") & 0o077, 0);
+    assert_eq!(scratch.mode("audit") & 0o007, 0);
+}
+
+#[test]
+fn open_directories_of_an_earlier_release_are_closed_to_others() {
+    let scratch = Scratch::populated();
+    let directories = ["data/log", "data/snapshots", "backup/log", "backup/snapshots"];
+    for name in directories {
+        scratch.directory(name, 0o2775);
+    }
+    scratch.create("data", "/later");
+    scratch.json("backup data backup");
+    assert_eq!(directories.map(|name| scratch.mode(name) & 0o7777), [0o2770; 4]);
+}
+
+#[test]
+fn new_copy_of_an_open_source_is_private() {
+    let scratch = Scratch::populated();
+    for name in [".", "data", "data/log", "data/snapshots"] {
+        scratch.directory(name, 0o755);
+    }
+    scratch.json("backup data saved");
+    scratch.json("restore data restored");
+    scratch.json("export --zookeeper exported --data-dir data");
+    for name in ["saved", "restored", "exported"] {
+        assert_eq!(scratch.mode(name) & 0o077, 0, "{name}");
+        for path in tree(&scratch.path(name)).keys() {
+            assert_eq!(path.metadata().unwrap().mode() & 0o007, 0, "{path:?}");
         }
     }
 }
