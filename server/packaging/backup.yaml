@@ -1,5 +1,7 @@
-# An hourly backup of the server pinfold-0 of statefulset.yaml, to the folder `zoo` of a volume.
-# Choose a storage class that does not fail together with the servers' volumes.
+# An hourly backup of the server pinfold-0 of statefulset.yaml, to the folder `zoo` of a volume. It
+# keeps a week of history, and deletes the rest.
+# The claim needs a storage class that every node can mount, because the backup follows pinfold-0.
+# Choose one that does not fail together with the servers' volumes.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -18,6 +20,8 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # A job that hangs or cannot be scheduled must end, or it would block all later ones.
+      activeDeadlineSeconds: 3000
       # Kubernetes does not delete a claim while a pod refers to it, even one that has finished.
       ttlSecondsAfterFinished: 60
       template:
@@ -31,6 +35,8 @@ spec:
             runAsUser: 10001
             runAsGroup: 10001
             fsGroup: 10001
+            # The level of statefulset.yaml. On OpenShift, delete this line and the three IDs above.
+            seLinuxOptions: { level: "s0:c218,c1001" }
             fsGroupChangePolicy: OnRootMismatch
             seccompProfile: { type: RuntimeDefault }
           # Only a pod on the server's node can mount the server's volume.
@@ -44,7 +50,7 @@ spec:
             - name: backup
               image: pinfold:0.2.0
               imagePullPolicy: IfNotPresent
-              command: [pinfold, backup, /data, /backups/zoo]
+              command: [pinfold, backup, /data, /backups/zoo, --keep=168h]
               resources:
                 requests: { cpu: 100m, memory: 256Mi }
                 limits: { memory: 2Gi }

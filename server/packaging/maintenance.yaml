@@ -13,6 +13,8 @@ spec:
     runAsUser: 10001
     runAsGroup: 10001
     fsGroup: 10001
+    # The level of statefulset.yaml. On OpenShift, delete this line and the three IDs above.
+    seLinuxOptions: { level: "s0:c218,c1001" }
     seccompProfile: { type: RuntimeDefault }
   initContainers:
     # The server's image has no shell, so it borrows a statically linked one.

@@ -18,6 +18,8 @@ metadata:
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
+  # With one address family, Prometheus finds each worker once, even in a dual-stack cluster.
+  ipFamilyPolicy: SingleStack
   selector: { app: pinfold-worker }
   ports:
     - { name: http, port: 9400 }
@@ -44,6 +46,13 @@ data:
       - job_name: pinfold-workers
         dns_sd_configs:
           - { names: [pinfold-workers], type: A, port: 9400 }
+          - { names: [pinfold-workers], type: AAAA, port: 9400 }
+      # The alerts about backup.yaml need kube-state-metrics. Change this address if it runs elsewhere.
+      - job_name: kube-state-metrics
+        static_configs:
+          - targets: [kube-state-metrics.kube-system:8080]
+        metric_relabel_configs:
+          - { source_labels: [cronjob], regex: pinfold-backup, action: keep }
 ---
 # Prometheus shows the names of queues to every caller, so only this namespace and KEDA's reach it.
 apiVersion: networking.k8s.io/v1

@@ -41,9 +41,6 @@ data:
     metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
     # A restarted pod has a new IP address, but its own DNS name can still resolve to the old one.
     quorumListenOnAllIPs=true
-    # Two pods with empty volumes must not start a second ensemble while the third pod is down, or
-    # while it still runs as a standalone server.
-    pinfold.bootstrapNeedsAllVoters=true
     server.1=pinfold-0.pinfold-servers:2888:3888;2181
     server.2=pinfold-1.pinfold-servers:2888:3888;2181
     server.3=pinfold-2.pinfold-servers:2888:3888;2181
@@ -96,6 +93,9 @@ spec:
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
+        # backup.yaml and maintenance.yaml have the same level, or SELinux would relabel the volume
+        # for them and lock out the server. On OpenShift, delete this line and the three IDs above.
+        seLinuxOptions: { level: "s0:c218,c1001" }
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:

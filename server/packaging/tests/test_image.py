@@ -8,7 +8,7 @@ import signal
 import subprocess
 
 import pytest
-from containers import PACKAGING, SERVERS, Containers, instruction, run, wait_until
+from containers import PACKAGING, PATIENCE, SERVERS, Containers, instruction, run, wait_until
 
 LIST = " ".join(f"server.{n}=zoo{n}:2888:3888;2181" for n in (1, 2, 3))
 
@@ -78,8 +78,8 @@ def test_misread_settings_are_logged(containers: Containers) -> None:
     disk = containers.directory / "zoo1"
     (disk / "conf").mkdir(parents=True)
     lines = ["enforceQuota=true # on", "skipACL=true", "audit.enable=False", f"dataDir={disk}/data"]
-    (disk / "conf/zoo.cfg").write_text("\n".join(lines))
-    containers.start_server("zoo1", {"ZOOKEEPER_SERVERS": "a:1:2;b:1:2", "KAFKA_OPTS": "secret"})
+    (disk / "conf/zoo.cfg").write_text("\n".join([*lines, "clientPort=2181"]))
+    containers.start_server("zoo1", {"ZOOKEEPER_SERVERS": "a:1:2", "KAFKA_OPTS": "secret"})
     pinfold("zoo1", "ls", "/")
     log = containers.log("zoo1")
     assert 'line 1: enforceQuota="true # on" is read as false' in log
@@ -89,6 +89,21 @@ def test_misread_settings_are_logged(containers: Containers) -> None:
     assert "runs alone" in log
     assert "audit.enable" not in log
     assert "secret" not in log
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [("ZOO_ENABLE_AUTH", "yes"), ("ZOOKEEPER_SERVERS", "a:1:2;b:1:2")]
+)
+def test_unsafe_variable_of_another_image_stops_the_server(
+    containers: Containers, name: str, value: str
+) -> None:
+    assert containers.start_server("zoo1", {name: value}).wait(PATIENCE) == 1
+    assert f"environment: {name}" in containers.log("zoo1")
+
+
+def test_server_without_a_list_serves_although_standalone_is_off(containers: Containers) -> None:
+    containers.start_server("zoo1", {"ZOO_STANDALONE_ENABLED": "false"})
+    assert pinfold("zoo1", "ls", "/") == "zookeeper\n"
 
 
 def test_mounted_file_overrides_the_variables(containers: Containers) -> None:

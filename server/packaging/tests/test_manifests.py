@@ -83,6 +83,20 @@ def test_backup_and_maintenance_use_the_image_and_the_user_of_the_servers() -> N
     for pod in (backup, OBJECTS["Pod", "pinfold-maintenance"]["spec"]):
         assert pod["containers"][0]["image"] == server["containers"][0]["image"]
         assert pod["securityContext"].items() >= server["securityContext"].items()
+        assert pod["securityContext"]["seLinuxOptions"]["level"]
+
+
+def test_backup_job_ends_before_the_next_one_and_has_an_alert() -> None:
+    cron_job = OBJECTS["CronJob", "pinfold-backup"]
+    assert cron_job["spec"]["schedule"] == "@hourly"
+    assert cron_job["spec"]["jobTemplate"]["spec"]["activeDeadlineSeconds"] < 3600
+    assert f'cronjob="{cron_job["metadata"]["name"]}"' in (PACKAGING / "alerts.yml").read_text()
+
+
+def test_prometheus_finds_each_worker_once_in_either_address_family() -> None:
+    jobs = {job["job_name"]: job for job in yaml.safe_load(PROMETHEUS)["scrape_configs"]}
+    assert [it["type"] for it in jobs["pinfold-workers"]["dns_sd_configs"]] == ["A", "AAAA"]
+    assert OBJECTS["Service", "pinfold-workers"]["spec"]["ipFamilyPolicy"] == "SingleStack"
 
 
 def admits(app: str, port: int, peer: Any) -> bool:

@@ -21,6 +21,8 @@ from guest import Disks
 
 SERVERS = ["pinfold-0", "pinfold-1", "pinfold-2"]
 RESTRICT = "kubectl label namespace pinfold pod-security.kubernetes.io/enforce=restricted"
+SNAP_COUNT = 1000
+"""The KiB of writes between two snapshots. A backup can only be pruned up to a snapshot."""
 
 INSTALL, EXPORT_HOSTS = guide.blocks("Kubernetes")
 HOSTS = EXPORT_HOSTS.strip().removeprefix("export PINFOLD_HOSTS=")
@@ -48,6 +50,7 @@ def cluster(installed: Cluster) -> Cluster:
 def install(cluster: Cluster) -> None:
     for name in ("statefulset.yaml", "worker/deployment.yaml"):
         manifest = fit_one_node((PACKAGING / name).read_text())
+        manifest = manifest.replace("    dataDir=", f"    snapCount={SNAP_COUNT}\n    dataDir=")
         cluster.guest.write(f"server/packaging/{name}", manifest)
 
     create_namespace, create_objects = INSTALL.split("\n", 1)
@@ -69,8 +72,37 @@ def containers(cluster: Cluster, app: str) -> set[str]:
 
 def volume(cluster: Cluster, server: str) -> str:
     """Returns the directory of the node that has a server's data."""
-    name = cluster.kubectl(f"get pvc data-{server} -o jsonpath={{.spec.volumeName}}")
+    return claimed_directory(cluster, f"data-{server}")
+
+
+def claimed_directory(cluster: Cluster, claim: str) -> str:
+    name = cluster.kubectl(f"get pvc {claim} -o jsonpath={{.spec.volumeName}}")
     return f"{node.MOUNT_POINT}/{name}"
+
+
+def write_until_snapshot(cluster: Cluster, server: str) -> None:
+    """Waits until `server` has a snapshot of a write that this function has made."""
+    value = "$(printf %100000s x)"
+    cluster.follow("pinfold create /filler")
+    is_included = f"pinfold snapshot dump {volume(cluster, server)} | grep --count /filler"
+    cluster.follow(f'until {is_included}; do pinfold set /filler "{value}"; done')
+
+
+def run_backup(cluster: Cluster, name: str) -> set[str]:
+    """Runs the CronJob once, and returns the names of the backup's log files."""
+    cluster.kubectl(f"create job {name} --from=cronjob/pinfold-backup")
+    cluster.kubectl(f"wait job {name} --for=condition=Complete --timeout=4m")
+    return backup_log(cluster)
+
+
+def backup_log(cluster: Cluster) -> set[str]:
+    folder = f"{claimed_directory(cluster, 'pinfold-backups')}/zoo"
+    return set(cluster.follow(f"ls {folder}/log").split())
+
+
+def patch_backup(cluster: Cluster, path: str, value: object) -> None:
+    patch = json.dumps([{"op": "add", "path": path, "value": value}])
+    cluster.kubectl(f"patch cronjob pinfold-backup --type=json --patch '{patch}'")
 
 
 def scale_workers(cluster: Cluster, count: int) -> None:
@@ -199,14 +231,22 @@ def test_job_that_exceeds_the_memory_limit_fails_alone(cluster: Cluster) -> None
     scale_workers(cluster, 2)
 
 
-def test_restore_returns_all_servers_to_the_backup(cluster: Cluster) -> None:
+def test_restore_returns_all_servers_to_a_pruned_backup(cluster: Cluster) -> None:
     [back_up] = guide.blocks("Back up the servers")
-    cluster.follow("pinfold create /restored whole")
-    assert cluster.read("pinfold-0", "/restored") == "whole"
+    cluster.follow("pinfold create /restored early")
     cluster.follow(back_up)
+    # A scheduled backup would include later writes.
+    patch_backup(cluster, "/spec/suspend", True)
+    oldest = backup_log(cluster)
 
-    # A scheduled backup would include the next write.
-    cluster.kubectl("""patch cronjob pinfold-backup --patch '{"spec": {"suspend": true}}'""")
+    write_until_snapshot(cluster, "pinfold-0")
+    assert run_backup(cluster, "second-backup") > oldest, "the manifest keeps a week of history"
+
+    cluster.follow("pinfold set /restored whole")
+    assert cluster.read("pinfold-0", "/restored") == "whole"
+    command = ["pinfold", "backup", "/data", "/backups/zoo", "--keep=0"]
+    patch_backup(cluster, "/spec/jobTemplate/spec/template/spec/containers/0/command", command)
+    assert min(oldest) not in run_backup(cluster, "pruning-backup")
     cluster.follow("pinfold set /restored damaged")
 
     for step in guide.blocks("Restore a backup"):
