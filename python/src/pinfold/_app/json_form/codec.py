@@ -5,11 +5,14 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .labels import without_label
 from .serializer import Conversion, Serializer
-from .values import PLAIN_TYPES, TYPE_MARK, Role, WrongTypeError
+from .values import NO_CLASSES, PLAIN_TYPES, TYPE_MARK, Role, WrongTypeError
+
+if TYPE_CHECKING:
+    from .model_text import ModelText
 
 
 class Form(NamedTuple):
@@ -32,8 +35,8 @@ class Codec(ABC):
 
     has_fields = False
     """Whether the type is a class with named fields, which another version of it may extend."""
-    plain_class: type | None = None
-    """A class whose exact instances both directions return unchanged, so a caller can skip them."""
+    plain_classes = NO_CLASSES
+    """Classes whose exact instances both directions return unchanged, so a caller can skip them."""
 
     def __init__(self, name: str, cls: type | None = None) -> None:
         self.name = name
@@ -52,6 +55,10 @@ class Codec(ABC):
     def count_skipped(self, data: Any) -> int:
         """Returns the number of fields that :meth:`decode` would skip. A union prefers few."""
         return 0
+
+    def model_text(self, is_list: bool = False) -> ModelText | None:
+        """Returns what converts the usual values of this type, or lists of them, as a whole."""
+        return None
 
 
 class Added(Codec):

@@ -4,15 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .codec import Codec, Form
 from .fidelity import is_equal
 from .labels import UNKNOWN_KEYS, LostKeys, SortedItems, has_integer_keys, has_label, with_key_label
 from .scalars import Scalar, StandardScalar
 from .unions import Alternatives
+from .unset import has_marks
 from .untyped import Untyped
-from .values import LostTypeError, MismatchError, Role, WrongTypeError, at, check_keys, load, to_key
+from .values import (
+    LostTypeError,
+    MismatchError,
+    Role,
+    WrongTypeError,
+    at,
+    check_keys,
+    convert_items,
+    load,
+    to_key,
+)
+
+if TYPE_CHECKING:
+    from .model_text import ModelText
 
 
 class Items(Codec):
@@ -29,7 +43,7 @@ class Items(Codec):
         if isinstance(value, (str, bytes)) or not isinstance(value, self._accepted):
             raise WrongTypeError(value, self.name)
         items: Any = value
-        data = [at("[{}]", index, self._item.encode, item) for index, item in enumerate(items)]
+        data = convert_items(items, self._item.encode, self._item.plain_classes)
         if self._checks_hashes and any(isinstance(item, list | dict) for item in data):
             # A tuple without an annotation arrives as a list, which no set can hold.
             self.decode(data)
@@ -38,13 +52,16 @@ class Items(Codec):
     def decode(self, data: Any) -> Any:
         if not isinstance(data, list):
             raise WrongTypeError(data, self.name)
-        items = [at("[{}]", index, self._item.decode, item) for index, item in enumerate(data)]
+        items = convert_items(data, self._item.decode, self._item.plain_classes)
         try:
             return self._build(items)
         except TypeError:
             if has_label(data, set) or has_label(data, frozenset):
                 raise LostTypeError("had items that only an annotation can rebuild") from None
             raise WrongTypeError(data, f"{self.name} with hashable items") from None
+
+    def model_text(self, is_list: bool = False) -> ModelText | None:
+        return self._item.model_text(is_list=True) if self.cls is list and not is_list else None
 
 
 class Row(Codec):
@@ -98,6 +115,8 @@ class Dictionary(Codec):
         super().__init__(name, cls)
         self._build, self._key, self._item = cls, key, item
         self._is_result = role is Role.RESULT
+        self._plain_key = str if str in key.plain_classes else None
+        self._is_open = self._plain_key is str and isinstance(item, Untyped)
         self._may_change_keys = not isinstance(key, Scalar | StandardScalar | Untyped)
         self._refuses_changed_keys = isinstance(key, Alternatives) or (
             self._may_change_keys and role is Role.ARGUMENT
@@ -106,8 +125,11 @@ class Dictionary(Codec):
     def encode(self, value: Any) -> Any:
         if not isinstance(value, Mapping):
             raise WrongTypeError(value, self.name)
+        encode, plain = self._item.encode, self._item.plain_classes
         entries = {
-            at(" key", key, self._encode_key, key): at("[{!r}]", key, self._item.encode, item)
+            key if type(key) is self._plain_key else at(" key", key, self._encode_key, key): (
+                item if type(item) in plain else at("[{!r}]", key, encode, item)
+            )
             for key, item in value.items()
         }
         check_keys(entries, value)
@@ -122,11 +144,19 @@ class Dictionary(Codec):
     def decode(self, data: Any) -> Any:
         if not isinstance(data, dict):
             raise WrongTypeError(data, self.name)
+        if self._is_open and type(data) is dict and not has_marks(data):
+            return self._build(data)
         # The values come first, so that a union tries its next member if they do not fit.
-        items = {key: at("[{!r}]", key, self._item.decode, data[key]) for key in map(str, data)}
+        decode, plain = self._item.decode, self._item.plain_classes
+        items = {
+            key: item if type(item) in plain else at("[{!r}]", key, decode, item)
+            for key, item in zip(map(str, data), data.values(), strict=True)
+        }
         if self._may_change_keys and has_label(data, LostKeys):
             raise LostTypeError(UNKNOWN_KEYS)
         has_integers = isinstance(self._key, Untyped) and has_integer_keys(data)
+        if self._plain_key and not has_integers:
+            return self._build(items)
         decode_key = load if has_integers else self._decode_key
         try:
             return self._build({at(" key", key, decode_key, key): items[key] for key in items})

@@ -8,10 +8,11 @@ from typing import Any
 
 from .codec import Codec, Form
 from .fidelity import check_complete, check_unchanged, mark_unset, restore_unset, sort_sets
+from .model_text import ModelText, find_model_text
 from .records import check_class, find_subclass
 from .standard import without_standard_marks
-from .unset import has_marks, without_unset
-from .values import MismatchError, dump, generic_origin, to_plain
+from .unset import dump_marked, has_marks, load_marked, without_unset
+from .values import MismatchError, dump, generic_origin, may_have_ignored_fields, to_plain
 
 
 class Model(Codec):
@@ -32,7 +33,14 @@ class Model(Codec):
         self._writing = {"round_trip": True, "warnings": False}
         self._can_ignore_fields = form.is_tolerant and version >= (2, 12)
 
+    def model_text(self, is_list: bool = False) -> ModelText | None:
+        if self.cls is None or not self._reading:
+            return None
+        return find_model_text(self.cls, is_list, self._pydantic)
+
     def encode(self, value: Any) -> Any:
+        if (whole := self.model_text()) and (text := whole.write(value)):
+            return load_marked(text)
         if self.cls is not None:
             # An instance of `Page` is also a valid `Page[Item]`, if its fields are.
             check_class(value, generic_origin(self.cls), _field_names, self._form.role)
@@ -58,6 +66,12 @@ class Model(Codec):
     def decode(self, data: Any) -> Any:
         if self.cls and (subclass := find_subclass(data, self.cls, _field_names)):
             return Model(self.name, subclass, self._pydantic, self._form).decode(data)
+        if whole := self.model_text():
+            # Data that contains a failure or a placeholder has no text.
+            with suppress(MismatchError, TypeError, ValueError):
+                if (value := whole.read(dump_marked(data))) is not None:
+                    return value
+        may_have_ignored_fields.set(True)
         if not has_marks(data):
             return self._validate(data, self._reading)
         # The caller may be a version of the program in which the parameter has no annotation.
@@ -65,11 +79,17 @@ class Model(Codec):
         # Validators must not see unset fields, unless the defaults here would give other values.
         with suppress(MismatchError):
             value = self._validate(without_unset(data), self._reading)
-            if any(self._serialize(value, it) == data for it in (not self._reading, True)):
+            if any(self._is_stored_as(value, data, it) for it in (not self._reading, True)):
                 return value
         value = self._validate(data, self._reading)
         restore_unset(value, data)
         return value
+
+    def _is_stored_as(self, value: Any, data: Any, by_alias: bool) -> bool:
+        written = self._serialize(value, by_alias)
+        if written != data:
+            sort_sets(value, written)
+        return bool(written == data)
 
     def _serialize(self, value: Any, by_alias: bool) -> Any:
         try:

@@ -13,7 +13,7 @@ from .codec import Codec, Form
 from .fidelity import check_unchanged, report_subclass
 from .labels import find_classes, has_label
 from .unset import UnsetKey
-from .values import Labelled, MismatchError, Role, WrongTypeError, at
+from .values import Labelled, MismatchError, Role, WrongTypeError, at, may_have_ignored_fields
 
 
 class Field(NamedTuple):
@@ -21,6 +21,10 @@ class Field(NamedTuple):
 
     codec: Codec
     is_required: bool
+
+
+_Member = tuple[str, Codec, frozenset[type]]
+"""The name of a field, its codec, and the classes that need no conversion."""
 
 
 class Record(Codec):
@@ -37,20 +41,34 @@ class Record(Codec):
         # Fields are resolved on first use, so that a type can refer to itself.
         return self._find_fields()
 
+    @cached_property
+    def _members(self) -> dict[str, _Member]:
+        return {name: (name, it.codec, it.codec.plain_classes) for name, it in self._fields.items()}
+
     def encode(self, value: Any) -> Any:
-        return {name: at(".{}", name, it.encode, value[name]) for name, it in self._match(value)}
+        return {
+            name: item if type(item := value[name]) in plain else at(".{}", name, it.encode, item)
+            for name, it, plain in self._match(value)
+        }
 
     def decode(self, data: Any) -> Any:
-        return {name: at(".{}", name, it.decode, data[name]) for name, it in self._match(data)}
+        return {
+            name: item if type(item := data[name]) in plain else at(".{}", name, it.decode, item)
+            for name, it, plain in self._match(data)
+        }
 
     def count_skipped(self, data: Any) -> int:
         is_skipping = self._is_tolerant and isinstance(data, dict)
         return len(data.keys() - self._fields.keys()) if is_skipping else 0
 
-    def _match(self, entries: Any) -> Iterable[tuple[str, Codec]]:
+    def _match(self, entries: Any) -> Iterable[_Member]:
         """Checks the keys of ``entries``, and returns each key with its codec."""
         if not isinstance(entries, dict):
             raise WrongTypeError(entries, self.name)
+        if entries.keys() == self._members.keys():
+            return map(self._members.__getitem__, entries)
+        if self._is_tolerant:
+            may_have_ignored_fields.set(True)
         names = [str(name) if type(name) is UnsetKey else name for name in entries]
         for name in names:
             if name not in self._fields and not self._is_tolerant:
@@ -58,7 +76,7 @@ class Record(Codec):
         for name, field in self._fields.items():
             if field.is_required and name not in entries:
                 raise MismatchError(f"lacks the field {name!r} of {self.name}")
-        return [(name, self._fields[name].codec) for name in names if name in self._fields]
+        return [self._members[name] for name in names if name in self._fields]
 
 
 FieldNames = Callable[[Any], Iterable[str]]
@@ -107,6 +125,11 @@ class Dataclass(Record):
         return code is None or code.co_filename != "<string>" or hasattr(self.cls, "__post_init__")
 
     @cached_property
+    def _computed(self) -> list[str]:
+        """The fields that the constructor does not accept."""
+        return [it.name for it in dataclasses.fields(self.cls) if not it.init]
+
+    @cached_property
     def _aliases(self) -> dict[str, str]:
         """The keyword that the constructor of a Pydantic dataclass expects for each field."""
         aliases = {}
@@ -137,10 +160,14 @@ class Dataclass(Record):
         return self._build(cls, super().decode(data))
 
     def _build(self, cls: type, values: dict[str, Any]) -> Any:
-        names = [it.name for it in dataclasses.fields(self.cls) if not it.init]
-        computed = {name: values.pop(name) for name in names if name in values}
+        names = self._computed
+        computed = {name: values.pop(name) for name in names if name in values} if names else {}
+        if self._aliases:
+            values = {self._aliases.get(name, name): values[name] for name in values}
+        if self._runs_own_code or cls is not self.cls:
+            may_have_ignored_fields.set(True)
         try:
-            instance = cls(**{self._aliases.get(it, it): values[it] for it in values})
+            instance = cls(**values)
         except Exception as error:
             raise MismatchError(f"is not a valid {self.name}: {error}") from error
         for name, value in computed.items():

@@ -27,6 +27,7 @@ from .values import (
     WrongTypeError,
     at,
     load,
+    may_have_ignored_fields,
     to_member,
     to_plain,
 )
@@ -76,6 +77,8 @@ class Serializer:
 
     def added_class(self, cls: type) -> type | None:
         """Returns ``cls`` or its nearest base that has a conversion."""
+        if not self._by_class:
+            return None
         return next((it for it in cls.__mro__ if it in self._by_class), None)
 
     def find(self, cls: type) -> Conversion | None:
@@ -101,6 +104,7 @@ class Serializer:
 
     def decode_as(self, conversion: Conversion, data: Any) -> Any:
         """Rebuilds an instance of an added class."""
+        may_have_ignored_fields.set(True)
         return _apply(conversion.decode, self.decode(data), f"is not a valid {conversion.name}")
 
     def _rebuild(self, data: Any) -> Any:

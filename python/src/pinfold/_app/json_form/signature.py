@@ -10,9 +10,10 @@ from functools import cached_property, partial
 from inspect import Parameter
 from itertools import repeat
 from types import FrameType
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..._recipes.tasks.failure import Declined, Fatal
+from .call_text import Read, Written, dump_call, read_call
 from .codec import Codec, Form
 from .failures import load_call
 from .fidelity import find_ignored_field
@@ -32,8 +33,12 @@ from .values import (
     at,
     checked,
     dump,
+    may_have_ignored_fields,
     may_omit_fields,
 )
+
+if TYPE_CHECKING:
+    from .model_text import ModelText
 
 MAX_PAYLOAD_BYTES = 1_000_000
 """The size limit of the queue for a payload or a result."""
@@ -125,6 +130,19 @@ class Signature:
         return parameters if is_simple else None
 
     @cached_property
+    def _models(self) -> dict[str, ModelText | None]:
+        """The converter of each parameter that is a model, or nothing if none can be used.
+
+        It takes a single layout without ``*args`` or ``**kwargs`` to know an argument's parameter.
+        """
+        [layout, *others] = self._layouts
+        parameters = layout.signature.parameters.values()
+        if others or any(it.kind in (it.VAR_POSITIONAL, it.VAR_KEYWORD) for it in parameters):
+            return {}
+        models = {it.name: self._parameters[it.name].model_text() for it in parameters}
+        return models if any(models.values()) else {}
+
+    @cached_property
     def _keeps_keywords(self) -> bool:
         return accepts_keywords(self._function)
 
@@ -157,13 +175,14 @@ class Signature:
         payload is too large.
         """
         args, kwargs = self._convert(args, kwargs, "encode")
-        call = {"args": args, "kwargs": kwargs} if kwargs else {"args": args}
         try:
-            payload = dump_marked(call)
+            payload = dump_call(args, kwargs, dump_marked)
         except OutputError as error:
             if outputs is None:
                 raise TypeError(self._describe(error, "the call")) from None
-            payload = dump_labelled(take_outputs(call, outputs, OUTPUT_PLACE))
+            payload = dump_call(
+                args, kwargs, lambda call: dump_labelled(take_outputs(call, outputs, OUTPUT_PLACE))
+            )
         if len(payload) > MAX_PAYLOAD_BYTES:
             raise ValueError(self._too_large("the arguments take", payload))
         return payload
@@ -177,7 +196,7 @@ class Signature:
         :param failure_type: The type of the exception, if ``on_failure`` has submitted the job.
         """
         try:
-            call = checked(load_call, payload)
+            call = checked(self._load_call if failure_type is None else load_call, payload)
         except MismatchError as error:
             raise Fatal(self._describe(error, "the payload")) from None
         if failure_type is not None and (fitting := self._decode_failure(call, failure_type)):
@@ -190,12 +209,16 @@ class Signature:
                 raise Declined(loss, fallback)
         return arguments
 
+    def _load_call(self, payload: str | bytes) -> Any:
+        return (self._models and read_call(payload, self._models)) or load_call(payload)
+
     def decode_arguments(self, call: Any) -> tuple[Arguments, str | None]:
         """Returns the arguments in a parsed payload, and a message if they have lost a field."""
         try:
             args, kwargs = _split_call(call)
         except MismatchError as error:
             raise Declined(self._describe(error, "the payload")) from None
+        may_have_ignored_fields.set(False)
         try:
             arguments = self._convert(args, kwargs, "decode")
         except TypeError as error:
@@ -203,7 +226,7 @@ class Signature:
                 with suppress(TypeError):
                     return self._convert(args, kwargs, _DECODE_NEWER), str(error)
             raise Declined(str(error)) from None
-        if "pydantic" not in sys.modules:
+        if "pydantic" not in sys.modules or not may_have_ignored_fields.get():
             return arguments, None
         return arguments, self._find_loss(arguments, Arguments(args, kwargs))
 
@@ -239,7 +262,7 @@ class Signature:
     def encode_result(self, value: Any) -> bytes:
         """Returns a result as JSON. Raises :class:`Fatal` if it does not fit."""
         try:
-            is_plain = type(value) is self._result.plain_class
+            is_plain = type(value) in self._result.plain_classes
             result: bytes = checked(dump if is_plain else self._dump_result, value)
         except MismatchError as error:
             raise Fatal(self._describe(error, "result")) from None
@@ -248,6 +271,13 @@ class Signature:
         return result
 
     def _dump_result(self, value: Any) -> bytes:
+        model = self._result.model_text()
+        if (
+            model
+            and (text := model.write(value, is_result=True))
+            and len(text) <= MAX_PAYLOAD_BYTES
+        ):
+            return text
         relies_on_labels.set(False)
         data = self._encode_result(value)
         if data is value and type(value) in (type(None), bool, int, float, str):
@@ -275,6 +305,9 @@ class Signature:
 
         Raises :class:`TypeError` if the result does not fit the return type.
         """
+        model = self._result.model_text()
+        if model and (value := model.read(result, is_result=True)) is not None:
+            return value
         try:
             # A handler of the lower layer commits an empty result if it returns nothing.
             load = load_marked if self._function is any_call else load_result
@@ -341,8 +374,13 @@ class Signature:
         if type(value) is Output:
             return value
         codec = self._parameters[parameter.name]
-        if type(value) is codec.plain_class:
+        if type(value) in codec.plain_classes:
             return value
+        if type(value) is Read:
+            return value.value
+        model = self._models.get(parameter.name) if direction == "encode" else None
+        if model and (text := model.write(value)):
+            return Written(text)
         if direction == _DECODE_NEWER:
             convert = partial(_decode_either, codec, self._newer_parameters[parameter.name])
         else:

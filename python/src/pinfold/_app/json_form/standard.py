@@ -58,9 +58,11 @@ class Standard(NamedTuple):
     def read(self, data: Any, zone: Any = None) -> Any:
         """Rebuilds a value from its plain form. ``zone`` is that field of its mark."""
         if type(data) in self.stored:
-            with suppress(ValueError, ArithmeticError):
+            try:
                 value = self.parse(data)
                 return _in_zone(value, zone) if zone and isinstance(value, datetime) else value
+            except (ValueError, ArithmeticError):
+                pass
         raise WrongTypeError(data, self.cls.__name__)
 
 
@@ -114,9 +116,14 @@ def _write_timedelta(span: timedelta) -> float:
     raise MismatchError(f"is {span}, which a number of seconds would round")
 
 
+def _write_text(value: Decimal | UUID) -> Any:
+    # A subclass can also be an enum or a dataclass.
+    return str(value) if type(value) in (Decimal, UUID) else to_plain(value)
+
+
 def _with_offset(text: str) -> str:
     """Replaces the suffix that JavaScript uses for UTC, which Python 3.10 cannot parse."""
-    return re.sub("Z$", "+00:00", text)
+    return re.sub("Z$", "+00:00", text) if "Z" in text else text
 
 
 STANDARD_TYPES = {
@@ -132,8 +139,8 @@ STANDARD_TYPES = {
         Standard(real_class(date), (str,), lambda text: date.fromisoformat(text)),
         Standard(time, (str,), lambda text: time.fromisoformat(_with_offset(text))),
         Standard(timedelta, (int, float), lambda it: timedelta(seconds=it), _write_timedelta),
-        Standard(Decimal, (str, int, float), lambda data: Decimal(str(data))),
-        Standard(UUID, (str,), UUID),
+        Standard(Decimal, (str, int, float), lambda data: Decimal(str(data)), _write_text),
+        Standard(UUID, (str,), UUID, _write_text),
         *(Standard(cls, (str,), cls) for cls in (Path, PurePath, PurePosixPath, PureWindowsPath)),
     )
 }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .codec import Codec
 from .fidelity import count_changed_classes, has_same_classes
@@ -20,6 +20,9 @@ from .values import (
     WrongTypeError,
     to_plain,
 )
+
+if TYPE_CHECKING:
+    from .model_text import ModelText
 
 
 class Alternatives(Codec):
@@ -40,6 +43,7 @@ class Alternatives(Codec):
             namesakes = sum(it.name == member.name for it in self._tags)
             self._tags[member] = f"{member.name}#{namesakes + 1}" if namesakes else member.name
         self._primitives = {it.cls for it in members} & {type(None), bool, int, float, str}
+        self.plain_classes = frozenset(it for it in self._primitives if it and it is not float)
         counts = Counter(it.cls for it in self._tags)
         self._shared = {cls for cls, count in counts.items() if count > 1}
 
@@ -66,6 +70,10 @@ class Alternatives(Codec):
                 if tag == data["$type"]:
                     return member.decode(data["value"])
         return self._decode_plain(data)[1]
+
+    def model_text(self, is_list: bool = False) -> ModelText | None:
+        others = [it for it in self._members if it.cls is not type(None)]
+        return others[0].model_text() if len(others) == 1 and not is_list else None
 
     def _chooses(self, member: Codec, data: Any) -> bool:
         try:

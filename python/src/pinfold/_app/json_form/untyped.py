@@ -18,11 +18,15 @@ from .values import (
     ChangeError,
     MismatchError,
     Role,
+    convert_items,
+    finite,
     is_model,
     report_keys,
     to_entries,
     to_plain,
 )
+
+_STRINGS = frozenset((str,))
 
 relies_on_labels = ContextVar("pinfold_relies_on_labels", default=False)
 """Is set when a result has a part that its return annotation cannot rebuild."""
@@ -36,6 +40,7 @@ class Untyped(Codec):
         self._serializer, self._role = form.serializer, form.role
         self._has_added_classes = bool(form.serializer)
         self._is_plain, self._is_argument = form.role is Role.PLAIN, form.role is Role.ARGUMENT
+        self.plain_classes = frozenset(it for it in UNCONVERTED if not form.serializer.find(it))
 
     def encode(self, value: Any) -> Any:
         return self._encode(value)
@@ -59,14 +64,18 @@ class Untyped(Codec):
             return self._serializer.encode(value)
         if cls in UNCONVERTED:
             return value
+        if cls is float:
+            return finite(value)
+        if cls is list or cls is tuple:
+            return convert_items(value, self._encode, self.plain_classes)
+        if cls is dict and _STRINGS.issuperset(map(type, value)):
+            return to_entries(value, self._encode, self.plain_classes)
         if self._is_plain:
             return self._serializer.encode(value)
-        if cls is list or cls is float or cls is tuple:
-            return to_plain(value, self._encode)
         if cls is not dict and isinstance(value, Enum):
             return self._encode_member(value)
         if cls is dict or isinstance(value, Mapping):
-            return self.finish_keys(to_entries(value, self._encode), value)
+            return self.finish_keys(to_entries(value, self._encode, self.plain_classes), value)
         if isinstance(value, PLAIN_TYPES):
             return to_plain(value, self._encode)
         return self._encode_argument(value) if self._is_argument else self._encode_result(value)

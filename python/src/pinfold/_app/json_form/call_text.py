@@ -1,0 +1,105 @@
+"""Moves the text of a model into and out of a payload, without converting it to JSON data."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from itertools import chain
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from .labels import REPEATED_LABEL
+from .unset import load_marked
+from .values import MismatchError, find_end
+
+if TYPE_CHECKING:
+    from .model_text import ModelText
+
+_PLACE = os.urandom(8).hex()
+"""Stands for the text of a model while the rest of its payload is written."""
+
+_START, _KEYWORDS = '{"args":[', '],"kwargs":{'
+_KEYWORD = re.compile(r'"(\w+)":')
+
+
+class Written(NamedTuple):
+    """An argument that already has its text."""
+
+    text: bytes
+
+
+class Read(NamedTuple):
+    """An argument that already has its value."""
+
+    value: Any
+
+
+def dump_call(
+    args: Sequence[Any], kwargs: Mapping[str, Any], dump: Callable[[dict[str, Any]], bytes]
+) -> bytes:
+    """Returns a payload. ``dump`` serializes all but the :class:`Written` arguments."""
+    texts = [it.text for it in (*args, *kwargs.values()) if type(it) is Written]
+    if texts:
+        args = [_PLACE if type(it) is Written else it for it in args]
+        kwargs = {name: _PLACE if type(it) is Written else it for name, it in kwargs.items()}
+    payload = dump({"args": args, "kwargs": kwargs} if kwargs else {"args": args})
+    if not texts:
+        return payload
+    parts = payload.split(f'"{_PLACE}"'.encode())
+    return b"".join(chain.from_iterable(zip(parts, [*texts, b""], strict=True)))
+
+
+def read_call(payload: str | bytes, models: Mapping[str, ModelText | None]) -> Any:
+    """Parses a payload, in which each usual model becomes :class:`Read`.
+
+    ``models`` has an entry for each parameter, in order. Returns ``None`` if the payload has labels
+    or a failure, or another form than that of :func:`dump_call`.
+    """
+    with suppress(MismatchError, ValueError, IndexError, RecursionError):
+        text = payload if isinstance(payload, str) else payload.decode()
+        if REPEATED_LABEL.decode() in text or "pinfold." in text or not text.startswith(_START):
+            return None
+        args, kwargs = _split(text, len(models))
+        forms = list(models.values())
+        return {
+            "args": [_read(it, forms[index]) for index, it in enumerate(args)],
+            "kwargs": {name: _read(it, models.get(name)) for name, it in kwargs.items()},
+        }
+    return None
+
+
+def _read(text: str, model: ModelText | None) -> Any:
+    value = model.read(text.encode()) if model else None
+    return load_marked(text) if value is None else Read(value)
+
+
+def _split(text: str, count: int) -> tuple[list[str], dict[str, str]]:
+    """Returns the text of each of at most ``count`` arguments, or raises :class:`ValueError`."""
+    args: list[str] = []
+    kwargs: dict[str, str] = {}
+
+    def take(start: int) -> tuple[str, int]:
+        # The last possible argument needs no search. Parsing it shows whether it is one value.
+        is_last = len(args) + len(kwargs) + 1 == count
+        end = len(text) - len("]}") if is_last else find_end(text, start)
+        return text[start:end], end
+
+    position = len(_START)
+    while text[position] != "]":
+        item, position = take(_skip(text, position, "," if args else ""))
+        args.append(item)
+    if text[position:] == "]}":
+        return args, kwargs
+    position = _skip(text, position, _KEYWORDS)
+    while text[position:] != "}}":
+        if not (keyword := _KEYWORD.match(text, _skip(text, position, "," if kwargs else ""))):
+            raise ValueError("expected a keyword")
+        kwargs[keyword[1]], position = take(keyword.end())
+    return args, kwargs
+
+
+def _skip(text: str, position: int, expected: str) -> int:
+    if not text.startswith(expected, position):
+        raise ValueError(f"expected {expected}")
+    return position + len(expected)

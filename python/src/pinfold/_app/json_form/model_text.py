@@ -1,0 +1,191 @@
+"""Lets Pydantic write and parse the text of the usual models, without a walk over their parts.
+
+Each method returns ``None`` for a value or a text that it cannot vouch for. The codec then converts
+it part by part, and words the error if there is one. Both ways give the same text and value.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from functools import lru_cache
+from itertools import chain, compress
+from types import ModuleType
+from typing import Any
+
+from .columns import Survey, require
+from .labels import REPEATED_LABEL, written_label
+from .outline import Outline
+from .unset import text_without_unset
+from .values import MARK_PREFIX, dump, sort_items
+
+_MARK_PREFIX = MARK_PREFIX.encode()
+_REPLACEMENT = "\N{REPLACEMENT CHARACTER}".encode()
+"""What Pydantic silently writes for a lone surrogate in a key."""
+
+_EXPONENT = re.compile(rb"e[+-]\d+[,\]}]")
+_WRITING = {"by_alias": False, "round_trip": True, "warnings": False}
+
+
+class ModelText:
+    """Converts one model, or a list of them, to and from JSON text."""
+
+    def __init__(self, cls: Any, is_list: bool, pydantic: Any) -> None:
+        adapter = pydantic.TypeAdapter(list[cls] if is_list else cls)
+        self._outline = Outline(adapter.core_schema, pydantic.AnyUrl)
+        self._cls, self._is_list = cls, is_list
+        self._serializer, self._validator = adapter.serializer, adapter.validator
+        self._any = pydantic.TypeAdapter(Any).serializer
+        self._default_members = dict.fromkeys(
+            _key(name, is_unset=True) + self._any.to_json(default, warnings=False)
+            for name, constant in self._outline.defaults
+            for default in _spellings(constant)
+        )
+
+    def write(self, value: Any, is_result: bool = False) -> bytes | None:
+        """Returns the text from which :meth:`read` rebuilds ``value``. A result gets its labels."""
+        # A validator can raise any exception, which the codec will meet again and report.
+        with suppress(Exception):
+            survey = Survey(self._outline.root, value)
+            write = self._dump_with_json if survey.has_exponents else self._dump
+            text = self._with_labels(value, write) if is_result else write(value)
+            require(_MARK_PREFIX not in text)
+            text = self._sort_sets(text, value)
+            for name in survey.unset:
+                text = self._mark_unset(text, value, name)
+            if self._outline.may_change or survey.has_exponents or _REPLACEMENT in text:
+                received = self.read(text, is_result)
+                require(Survey(self._outline.root, received).columns == survey.columns)
+            return text
+        return None
+
+    def read(self, text: bytes, is_result: bool = False) -> Any:
+        """Returns the value of which ``text`` is the exact form, so that nothing in it is lost."""
+        with suppress(Exception):
+            require(_MARK_PREFIX not in text)
+            if is_result:
+                text = self._without_labels(text)
+            return self._read(text)
+        return None
+
+    def _dump(self, value: Any) -> bytes:
+        if self._outline.has_serializers:
+            return self._dump_with_json(value)
+        text: bytes = self._serializer.to_json(value, **_WRITING)
+        return text
+
+    def _dump_with_json(self, value: Any) -> bytes:
+        return dump(self._serializer.to_python(value, mode="json", **_WRITING))
+
+    def _with_labels(self, value: Any, write: Callable[[Any], bytes]) -> bytes:
+        label = written_label(self._cls)
+        if not self._is_list:
+            return label + write(value)
+        items = (b"," + REPEATED_LABEL).join([write([it])[1:-1] for it in value])
+        return b"[" + label + items + b"]" if value else b"[]"
+
+    def _without_labels(self, text: bytes) -> bytes:
+        """Removes the labels of the declared class. Any other label fails the check in `read`."""
+        label = written_label(self._cls)
+        if not self._is_list:
+            return text.removeprefix(label)
+        if not text.startswith(b"[" + label):
+            return text
+        return b"[" + text[1 + len(label) :].replace(b"," + REPEATED_LABEL + b"{", b",{")
+
+    def _find_owners(self, value: Any, name: str, count: int) -> list[Any]:
+        """Returns the model to which each of the ``count`` keys called ``name`` belongs."""
+        owners = self._outline.root.find_owners([value], name)
+        # The counts differ if a dictionary has a key with the name of the field.
+        require(len(owners) == count)
+        return owners
+
+    def _sort_sets(self, text: bytes, value: Any) -> bytes:
+        for name in self._outline.set_fields:
+            key = _key(name, is_unset=False)
+            parts = text.split(key)
+            for index, owner in enumerate(self._find_owners(value, name, len(parts) - 1), 1):
+                if type(items := getattr(owner, name)) in (set, frozenset) and len(items) > 1:
+                    data = self._any.to_python(items, mode="json")
+                    unsorted = dump(data)
+                    require(parts[index].startswith(unsorted))
+                    sort_items(data)
+                    parts[index] = dump(data) + parts[index][len(unsorted) :]
+            text = key.join(parts)
+        return text
+
+    def _mark_unset(self, text: bytes, value: Any, name: str) -> bytes:
+        plain, marked = _key(name, is_unset=False), _key(name, is_unset=True)
+        parts = text.split(plain)
+        owners = self._find_owners(value, name, len(parts) - 1)
+        keys = [plain if name in it.__pydantic_fields_set__ else marked for it in owners]
+        return b"".join(chain.from_iterable(zip(parts, [*keys, b""], strict=True)))
+
+    def _read(self, text: bytes) -> Any:
+        plain = text.replace(b"\t", b"")
+        has_unset = len(plain) < len(text)
+        # Validators must not see unset fields, unless the defaults here would give other values.
+        with_defaults = self._parse(self._without_unset(text) if has_unset else text)
+        if self._is_written_as(with_defaults, plain):
+            return with_defaults
+        require(has_unset)
+        # Only for a usual value does another text prove that the data differs too.
+        Survey(self._outline.root, with_defaults)
+        value = self._parse(plain)
+        require(self._is_written_as(value, plain))
+        self._restore_unset(text, value)
+        if not self._is_list:
+            return value
+        # That rule applies to each model of a list by itself.
+        return [
+            first if self._sorted_text([first]) == self._sorted_text([second]) else second
+            for first, second in zip(with_defaults, value, strict=True)
+        ]
+
+    def _parse(self, text: bytes) -> Any:
+        return self._validator.validate_json(text, by_name=True)
+
+    def _sorted_text(self, value: Any) -> bytes:
+        return self._sort_sets(self._dump(value), value)
+
+    def _is_written_as(self, value: Any, text: bytes) -> bool:
+        if self._sorted_text(value) == text:
+            return True
+        # Pydantic spells an exponent differently.
+        has_exponent = _EXPONENT.search(text) is not None
+        return has_exponent and self._sort_sets(self._dump_with_json(value), value) == text
+
+    def _without_unset(self, text: bytes) -> bytes:
+        # One replacement removes a constant default from any number of models.
+        for member in self._default_members:
+            if member in text:
+                text = text.replace(b"," + member + b"}", b"}").replace(member + b",", b"")
+                if b"\t" not in text:
+                    return text
+        return text_without_unset(text.decode()).encode()
+
+    def _restore_unset(self, text: bytes, value: Any) -> None:
+        for name in self._outline.root.names:
+            if _key(name, is_unset=True) in text:
+                tabs = re.findall(b'"' + re.escape(name.encode()) + b'"(\t?):', text)
+                for owner in compress(self._find_owners(value, name, len(tabs)), tabs):
+                    owner.__pydantic_fields_set__.discard(name)
+
+
+@lru_cache(maxsize=1024)
+def find_model_text(cls: type, is_list: bool, pydantic: ModuleType) -> ModelText | None:
+    """Returns the converter of a model, unless all of its values need a walk."""
+    # The schema belongs to Pydantic, so anything unexpected in it is a reason for a walk.
+    with suppress(Exception):
+        return ModelText(cls, is_list, pydantic)
+    return None
+
+
+def _key(name: str, is_unset: bool) -> bytes:
+    return f'"{name}"\t:'.encode() if is_unset else f'"{name}":'.encode()
+
+
+def _spellings(default: Any) -> list[Any]:
+    """Returns the values as which a field can write ``default``."""
+    return [default, float(default)] if type(default) is int else [default]
