@@ -15,9 +15,17 @@ interface Mismatch {
   readonly problem: string;
 }
 
+/** The text before the value of a key, in the first member of an object and in a later one. */
+interface Openings {
+  readonly first: string;
+  readonly later: string;
+}
+
 /** The state of one call to `encodeValue` or `encodeCall`. */
 interface Writer {
   readonly ancestors: unknown[];
+  /** The objects in an array usually share their keys, so each key is written only once. */
+  readonly knownKeys: Map<string, Openings>;
   readonly conversions: Conversions;
   /** Receives the outputs in the value. Without it, an output is a mismatch. */
   readonly inputs: Input[] | undefined;
@@ -33,6 +41,8 @@ const CALL_FIELDS = ["args", "kwargs", "ignore_unknown_fields"];
 const TYPE_MARK = "$pinfold.type";
 /** Starts the name of a scalar type of Python in a mark, as in `python.Decimal`. */
 const PYTHON_PREFIX = "python.";
+/** Keeps an object with thousands of different keys from filling `knownKeys` in vain. */
+const MAX_KNOWN_KEYS = 256;
 const NO_CONVERSIONS: Conversions = new Map();
 
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -52,8 +62,15 @@ const ESCAPED = /[^ !#-[\]-\ud7ff\ue000-\uffff]/;
 
 /** Returns `value` as JSON text. `undefined` becomes null. `subject` names the value in errors. */
 export function encodeValue(subject: string, value: unknown, conversions = NO_CONVERSIONS): string {
-  const writer = { ancestors: [], conversions, inputs: undefined, isArgument: false };
-  return encode(() => subject, value, writer);
+  return encode(() => subject, value, createWriter(conversions, undefined, false));
+}
+
+function createWriter(
+  conversions: Conversions,
+  inputs: Input[] | undefined,
+  isArgument: boolean,
+): Writer {
+  return { ancestors: [], knownKeys: new Map(), conversions, inputs, isArgument };
 }
 
 function encode(subject: () => string, value: unknown, writer: Writer): string {
@@ -77,7 +94,7 @@ export function encodeCall(
   conversions: Conversions,
   inputs?: Input[],
 ): string {
-  const writer = { ancestors: [], conversions, inputs, isArgument: true };
+  const writer = createWriter(conversions, inputs, true);
   const count = args.findLastIndex((value) => value !== undefined) + 1;
   let encoded = "";
   for (let index = 0; index < count; index++) {
@@ -163,9 +180,8 @@ function isPlainObject(value: unknown): value is Record<string, unknown> {
 
 /** Returns `value` as JSON text, or the first part of it that cannot be represented. */
 function write(value: unknown, writer: Writer): string | Mismatch {
-  // The most common values do not need `JSON.stringify`, which is slow to call.
-  if (value === null) return "null";
-  if (typeof value === "string" && !ESCAPED.test(value)) return `"${value}"`;
+  const scalar = writeScalar(value);
+  if (scalar !== undefined) return scalar;
   const { ancestors, inputs } = writer;
   const source = sourceOf(value);
   if (source) {
@@ -178,13 +194,23 @@ function write(value: unknown, writer: Writer): string | Mismatch {
   }
   if (ancestors.includes(value)) return { path: "", problem: "a circular reference" };
   const problem = describeProblem(value) ?? describeLoss(value, writer);
-  if (!problem && typeof value !== "object") {
-    return Object.is(value, -0) ? "-0.0" : JSON.stringify(value);
-  }
   ancestors.push(value);
-  const text = problem ? writeAdded(value, problem, writer) : writeParts(value as object, writer);
+  let text: string | Mismatch;
+  if (problem) text = writeAdded(value, problem, writer);
+  else if (Array.isArray(value)) text = writeArray(value, writer);
+  else text = writeObject(value as Record<string, unknown>, writer);
   ancestors.pop();
   return text;
+}
+
+/** Returns the text of one of JSON's scalars. Few need `JSON.stringify`, which is slow to call. */
+function writeScalar(value: unknown): string | undefined {
+  if (typeof value === "string") return ESCAPED.test(value) ? JSON.stringify(value) : `"${value}"`;
+  if (typeof value === "number") {
+    if (!Number.isFinite(value)) return undefined;
+    return Object.is(value, -0) ? "-0.0" : `${value}`;
+  }
+  return typeof value === "boolean" || value === null ? `${value}` : undefined;
 }
 
 /** Writes the part of a value that is stored under `key`. */
@@ -207,22 +233,42 @@ function writeAdded(value: unknown, problem: string, writer: Writer): string | M
   return `{"${TYPE_MARK}":${JSON.stringify(name)},"value":${text}}`;
 }
 
-function writeParts(value: object, writer: Writer): string | Mismatch {
-  const isArray = Array.isArray(value);
-  const parts: string[] = [];
-  for (const [key, item] of isArray ? value.entries() : Object.entries(value)) {
+function writeArray(items: readonly unknown[], writer: Writer): string | Mismatch {
+  let joined = "[";
+  for (let index = 0; index < items.length; index++) {
+    const item = items[index];
+    const text = writeScalar(item) ?? writeAt(index, item, writer);
+    if (typeof text !== "string") return { ...text, path: `[${index}]${text.path}` };
+    joined += index === 0 ? text : `,${text}`;
+  }
+  return `${joined}]`;
+}
+
+function writeObject(value: Record<string, unknown>, writer: Writer): string | Mismatch {
+  let joined = "";
+  for (const key of Object.keys(value)) {
+    const item = value[key];
     // A missing property also reads as `undefined`, so leaving it out changes nothing.
-    if (item === undefined && !isArray) continue;
+    if (item === undefined) continue;
     if (key === TYPE_MARK) {
       return { path: "", problem: `an object with the reserved key ${key}` };
     }
-    const text = writeAt(key, item, writer);
-    if (typeof text !== "string") {
-      return { ...text, path: `${isArray ? `[${key}]` : `.${key}`}${text.path}` };
-    }
-    parts.push(isArray ? text : `${JSON.stringify(key)}:${text}`);
+    const text = writeScalar(item) ?? writeAt(key, item, writer);
+    if (typeof text !== "string") return { ...text, path: `.${key}${text.path}` };
+    const { first, later } = openingsOf(key, writer);
+    joined += (joined === "" ? first : later) + text;
   }
-  return isArray ? `[${parts.join(",")}]` : `{${parts.join(",")}}`;
+  return joined === "" ? "{}" : `${joined}}`;
+}
+
+function openingsOf(key: string, { knownKeys }: Writer): Openings {
+  let openings = knownKeys.get(key);
+  if (!openings) {
+    const text = writeScalar(key);
+    openings = { first: `{${text}:`, later: `,${text}:` };
+    if (knownKeys.size < MAX_KNOWN_KEYS) knownKeys.set(key, openings);
+  }
+  return openings;
 }
 
 /** Rebuilds the values of added types. A scalar of Python becomes its plain JSON form. */
@@ -254,18 +300,19 @@ function describeLoss(value: unknown, { isArgument, conversions }: Writer): stri
     if (name !== undefined) return `an array with the property ${name}; use [...array]`;
   }
   if (!isArgument) return undefined;
-  const isListed = (key: symbol): boolean => ({}).propertyIsEnumerable.call(value, key);
-  const symbol = Object.getOwnPropertySymbols(value).find(isListed);
-  return symbol && `an object with the key ${String(symbol)}; use string keys`;
+  for (const key of Object.getOwnPropertySymbols(value)) {
+    if (Object.prototype.propertyIsEnumerable.call(value, key)) {
+      return `an object with the key ${String(key)}; use string keys`;
+    }
+  }
+  return undefined;
 }
 
+/** Describes a value that `writeScalar` has declined, unless it is an array or a plain object. */
 function describeProblem(value: unknown): string | undefined {
   switch (typeof value) {
-    case "string":
-    case "boolean":
-      return undefined;
     case "number":
-      return Number.isFinite(value) ? undefined : String(value);
+      return String(value);
     case "bigint":
       return "a BigInt; use a string or a number";
     case "undefined":
@@ -274,7 +321,6 @@ function describeProblem(value: unknown): string | undefined {
     case "symbol":
       return `a ${typeof value}`;
   }
-  if (value === null) return undefined;
   if (Array.isArray(value) || isPlainObject(value)) return undefined;
   const name = (value as object).constructor?.name || "a class";
   return `an instance of ${name}; ${REMEDIES[name] ?? "use a plain object"}`;

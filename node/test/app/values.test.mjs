@@ -79,6 +79,28 @@ test("an argument that JSON would truncate is rejected, but a result is stored",
   assert.deepEqual(await (await query.submit(null)).result(), [1]);
 });
 
+test("submit calls each getter once", async (t) => {
+  const app = newApp(t);
+  let calls = 0;
+  const counter = {
+    get count() {
+      return ++calls;
+    },
+  };
+  const job = await app.remote("count").submit([counter, counter]);
+  assert.deepEqual((await job.info()).args, [[{ count: 1 }, { count: 2 }]]);
+});
+
+test("an argument is stored as the text of JSON.stringify, whatever its keys", async (t) => {
+  const app = newApp(t);
+  const keys = [...TEXTS.filter((it) => it !== "$pinfold.type"), ...Array(300).keys()];
+  const rows = keys.map((key) => ({ absent: undefined, [key]: [key, 1e21, {}], "": [] }));
+  const value = [...rows, Object.assign(Object.create(null), ...rows)];
+  const { id } = await app.remote("store").submit(value);
+  const { data } = await (await connect(t)).get(`${app.root}/tasks/${id}`);
+  assert.ok(data.toString().endsWith(JSON.stringify({ args: [value] })));
+});
+
 test("the marked scalars of Python have their plain form", async (t) => {
   const app = newApp(t);
   const price = { "$pinfold.type": "python.Decimal", value: "9.99" };
