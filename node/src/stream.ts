@@ -7,6 +7,8 @@ import type { Backlog } from "./host/backlog";
  */
 export class EventStream<T> implements AsyncIterableIterator<T> {
   #arrived: T[] = [];
+  /** Unread events that came before `#arrived`, last first. `shift` would copy a long array. */
+  #earlier: T[] = [];
   #waiting: { resolve(r: IteratorResult<T>): void; reject(e: unknown): void }[] = [];
   #ended = false;
   #error: unknown;
@@ -34,7 +36,7 @@ export class EventStream<T> implements AsyncIterableIterator<T> {
     if (this.#ended) return;
     const next = this.#waiting.shift();
     if (next) next.resolve({ done: false, value: event });
-    else if (this.#keepsLatest) this.#arrived = [event];
+    else if (this.#keepsLatest) this.#replaceUnread([event]);
     else if (this.#backlog?.admit(event) ?? true) this.#arrived.push(event);
   }
 
@@ -55,13 +57,21 @@ export class EventStream<T> implements AsyncIterableIterator<T> {
 
   /** @internal Replaces all events with `error`. */
   protected discard(error: unknown): void {
-    this.#arrived = [];
+    this.#replaceUnread([]);
     this.end(error);
+  }
+
+  #replaceUnread(events: T[]): void {
+    this.#earlier = [];
+    this.#arrived = events;
   }
 
   /** The next event; `done` after the end. Rejects once if the session ended instead. */
   next(): Promise<IteratorResult<T>> {
-    const event = this.#arrived.shift();
+    if (this.#earlier.length === 0) {
+      [this.#earlier, this.#arrived] = [this.#arrived.reverse(), this.#earlier];
+    }
+    const event = this.#earlier.pop();
     if (event !== undefined) {
       this.#backlog?.markRead(event);
       return Promise.resolve({ done: false, value: event });
@@ -77,7 +87,7 @@ export class EventStream<T> implements AsyncIterableIterator<T> {
 
   /** Stops the events; what has arrived and was not taken is dropped. Idempotent. */
   close(): Promise<void> {
-    this.#arrived = [];
+    this.#replaceUnread([]);
     this.end();
     this.#error = undefined;
     return this.#close();
