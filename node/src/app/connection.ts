@@ -31,6 +31,12 @@ interface Session {
 /** How long closing waits for the submits that are under way, in milliseconds. */
 const MAX_SUBMIT_WAIT_MS = 10_000;
 
+/** Bounds the memory of a call that reads many jobs, each of which can have a large payload. */
+const MAX_READ_WINDOW = 128;
+
+/** The part of `inFlightLimit` for reading one job. Reads that fill the limit delay each other. */
+const REQUESTS_PER_READ = 32;
+
 /**
  * The sessions of all Apps. An App takes over an idle session of an equal App, so a development
  * server that evaluates a module again after each edit does not open a session each time.
@@ -75,6 +81,12 @@ export class Connection {
   /** The queue that currently receives the App's calls. */
   get endpoint(): Endpoint {
     return this.testQueue ?? this;
+  }
+
+  /** The number of jobs that one call may read at once. */
+  get readWindow(): number {
+    const share = (this.configured.client.inFlightLimit ?? Infinity) / REQUESTS_PER_READ;
+    return Math.max(1, Math.min(Math.floor(share), MAX_READ_WINDOW));
   }
 
   /** The server of the caller's test, unless the App has its own hosts and no `override`. */

@@ -136,7 +136,8 @@ export function submitter<Args extends unknown[], Result>(
     awaited: ReadonlySet<Job>,
     signal?: AbortSignal,
   ): Promise<Job<Result>[]> => {
-    for (const job of awaited) if (job.isUnchecked) await job.checkTask({ signal });
+    const unchecked = [...awaited].filter((job) => job.isUnchecked);
+    if (unchecked.length > 0) await checkTasks(connection, unchecked, signal);
     try {
       const jobs = await connection.use((client) => submitBatch(client, batch, signal));
       return jobs.map(([id, existed]) => new Job(connection, id, conversions, [], existed));
@@ -198,7 +199,7 @@ export function submitter<Args extends unknown[], Result>(
         "a job from task.job(id) must be read before a synchronous transaction uses it";
       throw argument.invalid(`cannot submit ${subject}: ${problem}`);
     }
-    return Promise.all(unchecked.map((job) => job.checkTask({ signal }))).then(write);
+    return checkTasks(connection, unchecked, signal).then(write);
   };
   templates.set(submit, template);
   const job = (id: string): Job<Result> =>
@@ -240,6 +241,29 @@ export function submitter<Args extends unknown[], Result>(
       return submitter(route, changed, definition);
     },
   };
+}
+
+/** Checks jobs from `task.job(id)` together, and rejects with the error of the first that fails. */
+async function checkTasks(
+  { readWindow }: Connection,
+  jobs: readonly Job[],
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  for (let start = 0; start < jobs.length; start += readWindow) {
+    const group = jobs.slice(start, start + readWindow);
+    // Node warns of a signal with more than ten listeners, so each check gets its own.
+    const controllers = signal ? group.map(() => new AbortController()) : [];
+    const forward = (): void => {
+      for (const controller of controllers) controller.abort(signal?.reason);
+    };
+    if (signal?.aborted) forward();
+    signal?.addEventListener("abort", forward);
+    const checks = await Promise.allSettled(
+      group.map((job, index) => job.checkTask({ signal: controllers[index]?.signal })),
+    );
+    signal?.removeEventListener("abort", forward);
+    for (const check of checks) if (check.status === "rejected") throw check.reason;
+  }
 }
 
 /** Stores a batch, and resolves to each call's job. */

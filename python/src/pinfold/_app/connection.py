@@ -8,7 +8,7 @@ import os
 import threading
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol, TypeVar
@@ -20,8 +20,10 @@ from .._client.table import ClientOptions
 from .._client.waiting import wake_loop_while
 from .._native import Op, describe_options
 from .._option_names import unknown_option
-from .._vocabulary import CallTimeoutError, CancelledError, SessionExpiredError
+from .._vocabulary import IN_FLIGHT_LIMIT, CallTimeoutError, CancelledError, SessionExpiredError
 from ..client import Client
+from ..errors import Error
+from ..pipeline import Pipeline
 from .sessions import Membership
 
 T = TypeVar("T")
@@ -47,6 +49,12 @@ _CLOSE_SECONDS = 10.0
 
 _POLL_SECONDS = 0.002
 
+_MAX_READ_WINDOW = 128
+"""Bounds the memory of a call that reads many jobs, each of which can have a large payload."""
+
+_REQUESTS_PER_READ = 32
+"""The part of ``in_flight_limit`` for reading one job. Reads that fill it delay each other."""
+
 
 class Endpoint(Protocol):
     """Runs the operations of a queue: a :class:`Connection`, or the queue of a test mode."""
@@ -66,6 +74,9 @@ class Endpoint(Protocol):
     async def submit_async(self, op: Op, timeout: float | None) -> Any:
         """Runs a step of a submission like :meth:`call_async`. A close waits for it."""
 
+    async def submit_all(self, call: Call, ops: Sequence[Op], timeout: float | None) -> list[Any]:
+        """Runs read-only steps together, as ``call`` runs one. Returns each result or error."""
+
 
 class Connection:
     """Opens a client on first use, and another after a fork or after that client has ended."""
@@ -81,6 +92,9 @@ class Connection:
         self._root, self._first_op = root, first_op
         self.max_request_bytes: int | None = options.get("max_request_bytes")
         self._options = _checked(options) | {"hosts": hosts or ""}
+        share = (options.get("in_flight_limit") or IN_FLIGHT_LIMIT) // _REQUESTS_PER_READ
+        self.read_window: int = max(1, min(share, _MAX_READ_WINDOW))
+        """The number of jobs that one call may read at once."""
         self.test_hosts: str | None = None
         """The address of a test's server. It replaces the hosts and the client options."""
         self._memberships: dict[_SessionKey, Membership] = {}
@@ -199,6 +213,25 @@ class Connection:
         finally:
             end()
 
+    async def submit_all(self, call: Call, ops: Sequence[Op], timeout: float | None) -> list[Any]:
+        """Runs read-only steps together, as ``call`` runs one. Returns each result or error."""
+        if call == self.submit_async:
+            return await asyncio.gather(*(call(op, timeout) for op in ops), return_exceptions=True)
+        token, time_left = object(), countdown(timeout)
+        results: list[Any] = []
+        try:
+            self._submissions[token] = os.getpid(), threading.get_ident()
+            with Pipeline(self.client()) as pipeline:
+                answers = [pipeline._submit(op) for op in ops]
+            for answer in answers:
+                try:
+                    results.append(answer.result(time_left()))
+                except Error as error:
+                    results.append(error)
+            return results
+        finally:
+            self._submissions.pop(token, None)
+
 
 def _checked(options: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the options that are set. Raises :class:`TypeError` if one has the wrong type."""
@@ -294,10 +327,16 @@ async def call_async(
 
 def within(call: Call, timeout: Duration | None) -> TimedCall:
     """Returns a form of ``call`` whose operations must all end within ``timeout``."""
+    time_left = countdown(timeout)
+    return lambda op: call(op, time_left())
+
+
+def countdown(timeout: Duration | None) -> Callable[[], float | None]:
+    """Returns a function that returns how many seconds of ``timeout`` are left."""
     if (limit := seconds(to_seconds(timeout))) is None:
-        return lambda op: call(op, None)
+        return lambda: None
     deadline = time.monotonic() + limit
-    return lambda op: call(op, max(0.0, deadline - time.monotonic()))
+    return lambda: max(0.0, deadline - time.monotonic())
 
 
 async def in_any_session(call: TimedCall, op: Op) -> Any:

@@ -271,9 +271,13 @@ class Job(Generic[R_co]):
 
     async def _check_task(self, call: TimedCall) -> None:
         """Raises :class:`NoNodeError` if the job belongs to another task than the caller named."""
+        if self._unchecked_names:
+            self._check_name(await in_any_session(call, self._op("task_queue_name_of")))
+
+    def _check_name(self, name: str | None) -> None:
+        """Does the check of :meth:`_check_task`, given the result of ``task_queue_name_of``."""
         if not (names := self._unchecked_names):
             return
-        name = await in_any_session(call, self._op("task_queue_name_of"))
         if name is None:
             raise self._missing()
         # The message does not name the other task, because a web application may pass it on.

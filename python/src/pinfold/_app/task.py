@@ -15,9 +15,9 @@ from weakref import WeakValueDictionary
 from .._client.duration import Duration
 from .._native import Op, Template, check_metadata
 from .._option_names import checks_option_names
-from .._vocabulary import MissedTimes
+from .._vocabulary import MissedTimes, SessionExpiredError
 from .attribution import find_record
-from .connection import Call, complete, within
+from .connection import Call, complete, countdown
 from .job import Job
 from .json_form.output import Output
 from .json_form.signature import Signature
@@ -252,9 +252,19 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         if not jobs:
             return
         self._check_origin(jobs)
-        timed = within(call, self._submit_timeout)
-        for job in jobs:
-            await job._check_task(timed)
+        unchecked = list({id(it): it for it in jobs if it._unchecked_names}.values())
+        time_left = countdown(self._submit_timeout)
+        window = self._app._connection.read_window
+        for start in range(0, len(unchecked), window):
+            group = unchecked[start : start + window]
+            ops = [it._op("task_queue_name_of") for it in group]
+            names = await self._app._endpoint.submit_all(call, ops, time_left())
+            if any(isinstance(it, SessionExpiredError) for it in names):
+                names = await self._app._endpoint.submit_all(call, ops, time_left())
+            for job, name in zip(group, names, strict=True):
+                if isinstance(name, BaseException):
+                    raise name
+                job._check_name(name)
 
     async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
         with ExitStack() as submission:

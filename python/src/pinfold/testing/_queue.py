@@ -88,6 +88,10 @@ class RecordingQueue:
 
     submit_blocking, submit_async = call_blocking, call_async
 
+    async def submit_all(self, call: Call, ops: Sequence[Op], timeout: float | None) -> list[Any]:
+        """Runs the operations in turn, because none of them waits."""
+        return [await call(op, timeout) for op in ops]
+
     async def submit(self, call: Call, op: Op, batch: Batch) -> list[Job[Any]]:
         """Runs a submission, and returns its jobs."""
         jobs = await self._call(op, call == self.call_async, batch)
