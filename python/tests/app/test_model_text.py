@@ -9,6 +9,7 @@ from collections.abc import Callable
 from decimal import Decimal
 from random import Random
 from typing import Any
+from uuid import UUID, uuid4
 
 import pydantic
 import pytest
@@ -142,11 +143,21 @@ class Line(pydantic.BaseModel):
     sku: str
     quantity: int = pydantic.Field(gt=0)
     price: Decimal
+    weight: float = 0
     note: str | None = None
 
 
 class Order(pydantic.BaseModel):
+    id: UUID = pydantic.Field(default_factory=uuid4)
     lines: list[Line]
+
+
+@pytest.mark.parametrize("weight", [0, 3, 2**53 + 1, 0.5])
+def test_integer_in_a_float_field(weight: float) -> None:
+    line = Line(sku="a", quantity=1, price=Decimal(2))
+    line.weight = weight
+    order = Order(lines=[line, Line(sku="b", quantity=1, price=Decimal(2))])
+    assert compare(Order, order) == (weight < 2**53)
 
 
 def count_calls(lines: int) -> int:

@@ -40,7 +40,7 @@ def require(condition: object) -> None:
 
 
 class Survey:
-    """The contents of a value. Two values with equal ``columns`` are equal in every class too."""
+    """The contents of a value. A value has arrived if its copy has equal ``columns``."""
 
     def __init__(self, place: Place, value: Any) -> None:
         self.columns: list[Column] = []
@@ -95,10 +95,7 @@ def are_usual_integers(column: Column) -> bool:
 
 
 class Floats(Place):
-    """Floating-point numbers."""
-
-    def __init__(self) -> None:
-        super().__init__([float])
+    """Floating-point numbers. An ``int`` among ``classes`` may arrive as the equal ``float``."""
 
     def add(self, column: Column, survey: Survey) -> None:
         _check_floats(column, survey)

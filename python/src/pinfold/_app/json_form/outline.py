@@ -41,7 +41,7 @@ _LEAVES: dict[str, Place] = {
     "none": Leaf(type(None)),
     "bool": Leaf(bool),
     "int": Leaf(int, are_usual_integers),
-    "float": Floats(),
+    "float": Floats([float]),
     "str": Leaf(str),
     "bytes": Leaf(bytes),
     "decimal": Leaf(Decimal, lambda column: all(map(Decimal.is_finite, column))),
@@ -203,6 +203,8 @@ class Outline:
             return place
         # Pydantic does not validate a default, as in `count: int = None`.
         self.may_change = True
+        if cls is int and isinstance(place, Floats):
+            return Floats([float, int])
         return self._or(place, cls)
 
     def _model(self, schema: Schema) -> Place:
