@@ -1,6 +1,5 @@
 // Tests of `Client.fromEnv`, and of the fixture that redirects it.
 import assert from "node:assert/strict";
-import { on } from "node:events";
 import { test } from "node:test";
 import { withServer } from "../../dist/testing.js";
 import { App, Client, Lock } from "../../index.mjs";
@@ -40,24 +39,16 @@ test("options override the variables, and bad input is named", async (t) => {
   assert.ok(await client.exists("/"));
 });
 
-for (const [option, variable] of [
-  ["tlsCaFile", "PINFOLD_TLS_CA"],
-  ["saslUser", "PINFOLD_SASL_USER"],
-]) {
-  test(`null for ${option} overrides its variable with a warning`, async (t) => {
-    setVariables(t, { PINFOLD_HOSTS: hosts, [variable]: "unused" });
-    const app = new App(await room(await connect(t)), { [option]: null });
-    t.after(() => app.close());
+test("null leaves an option to its variable", async (t) => {
+  setVariables(t, { PINFOLD_HOSTS: hosts, PINFOLD_TLS_CA: "/nonexistent/ca.pem" });
+  await assert.rejects(fromEnv(t, { tlsCaFile: null }), /nonexistent\/ca\.pem/);
 
-    for (const use of [() => fromEnv(t, { [option]: null }), () => app.remote("add").submit()]) {
-      const warnings = on(process, "warning");
-      await use();
-      for await (const [{ message }] of warnings) {
-        if (message.includes(`is off, although ${variable} is set`)) break;
-      }
-    }
-  });
-}
+  await assert.rejects(async () => {
+    const app = new App("/unused", { tlsCaFile: null });
+    t.after(() => app.close());
+    await app.remote("add").submit();
+  }, /nonexistent\/ca\.pem/);
+});
 
 test("a key that is given instead of its path is not quoted", async (t) => {
   setVariables(t, { PINFOLD_TLS_CERT: "-----BEGIN PRIVATE KEY-----\nhunter2\n" });

@@ -135,40 +135,15 @@ fn variables_fill_in_only_the_missing_options() {
         ("sasl_user", "ann".into()),
         ("auth", Argument::Credentials(Vec::new())),
     ];
-    let expected = json!({"sasl_user": "ann", "sasl_password": "", "auth": [], "default_acl": acl});
+    let expected = json!({
+        "tls_ca_file": "ca.pem",
+        "tls_store_password": "store",
+        "sasl_user": "ann",
+        "sasl_password": "",
+        "auth": [],
+        "default_acl": acl,
+    });
     assert_eq!(describe(&given, &variables)["client"], expected);
-}
-
-#[test]
-fn null_option_causes_a_warning_only_if_it_turns_security_off() {
-    let warnings = |given: &[(&str, Argument)], variables: &[(&str, &str)]| {
-        // `Options` would write to the process-wide log, which another test reads.
-        let completed = NamedOptions(options(given).0).with_environment(lookup(variables)).unwrap();
-        let warnings = completed.disabled_security(lookup(variables));
-        Vec::from_iter(warnings.iter().map(|text| text.split(':').next().unwrap().to_owned()))
-    };
-    let null = |name| (name, Argument::Absent);
-    let (ca, cert) = (("PINFOLD_TLS_CA", "ca.pem"), ("PINFOLD_TLS_CERT", "cert.pem"));
-    let user = ("PINFOLD_SASL_USER", "ann");
-    let nulls = [null("tls_ca_file"), null("sasl_user")];
-    assert_eq!(
-        warnings(&nulls, &[ca, user]),
-        [
-            "TLS is off, although PINFOLD_TLS_CA is set",
-            "SASL is off, although PINFOLD_SASL_USER is set"
-        ]
-    );
-
-    for (given, variables) in [
-        (&[][..], &[ca, user][..]),
-        (&nulls, &[]),
-        (&nulls, &[("PINFOLD_TLS_CA", ""), ("PINFOLD_SASL_USER", "")]),
-        (&nulls, &[ca, cert]),
-        (&[null("tls_ca_file"), ("tls_server_name", "zoo".into())], &[ca]),
-        (&[null("tls_cert_file"), null("sasl_password")], &[ca, user]),
-    ] {
-        assert_eq!(warnings(given, variables), [""; 0], "{variables:?}");
-    }
 }
 
 #[test]
@@ -176,6 +151,7 @@ fn errors_name_the_variable_and_quote_no_password() {
     for variable in [
         ("PINFOLD_AUTH", "secret"),
         ("PINFOLD_AUTH", "@/nonexistent"),
+        ("PINFOLD_AUTH", "@/dev/null"),
         ("PINFOLD_HOSTS", "@/dev/zero"),
         ("PINFOLD_DEFAULT_ACL", "x509:CN=a,x509:CN=b:r"),
     ] {

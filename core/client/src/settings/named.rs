@@ -18,8 +18,7 @@ const DEFAULT_HOSTS: &str = "127.0.0.1:2181";
 /// The variable that `pinfold work` sets if its command line names the servers.
 pub const WORK_HOSTS: &str = "PINFOLD_WORK_HOSTS";
 
-/// The options whose variable is used as it is. A program can opt out by setting the option to
-/// null.
+/// The options whose variable is used as it is.
 const VERBATIM: [(&str, &str); 4] = [
     ("tls_ca_file", "PINFOLD_TLS_CA"),
     ("tls_cert_file", "PINFOLD_TLS_CERT"),
@@ -60,7 +59,7 @@ impl NamedOptions {
         NamedOptions(named)
     }
 
-    /// Fills in the options that are left out. `lookup` returns the value of a variable.
+    /// Fills in the options that are left out or null. `lookup` returns the value of a variable.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if a variable is malformed or names a file that cannot be read.
@@ -83,7 +82,7 @@ impl NamedOptions {
     ) -> Result<Option<String>, Error> {
         let variable = |name: &str| non_empty(lookup(name));
         for (option, name) in VERBATIM {
-            if let Some(value) = variable(name).filter(|_| !self.0.contains_key(option)) {
+            if let Some(value) = variable(name).filter(|_| !self.is_set(option)) {
                 self.set(option, value);
             }
         }
@@ -109,24 +108,6 @@ impl NamedOptions {
             None => ("PINFOLD_HOSTS", variable("PINFOLD_HOSTS")),
         };
         hosts.map(|hosts| text::hosts(&hosts).map_err(invalid(source))).transpose()
-    }
-
-    /// Returns a warning for TLS and one for SASL, if a variable asks for it but a null option
-    /// turns it off. The options must be complete.
-    pub fn disabled_security(&self, lookup: impl Fn(&str) -> Option<String>) -> Vec<String> {
-        let warning = |protocol: &str, prefix: &str| {
-            let is_on = self.0.keys().any(|name| name.starts_with(prefix) && self.is_set(name));
-            let is_requested = |(option, variable): &(&str, &str)| {
-                option.starts_with(prefix) && non_empty(lookup(variable)).is_some()
-            };
-            // Only null keeps a variable from setting one of these options.
-            let (option, variable) = VERBATIM.into_iter().filter(|_| !is_on).find(is_requested)?;
-            Some(format!(
-                "{protocol} is off, although {variable} is set: {option} is None or null; leave \
-                 the option out to use the variable"
-            ))
-        };
-        warning("TLS", "tls_").into_iter().chain(warning("SASL", "sasl_")).collect()
     }
 
     /// Overrides `options` with these options, including the hosts.

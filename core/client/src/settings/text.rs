@@ -31,17 +31,28 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 /// # Errors
 /// Fails if the file cannot be read.
 pub fn hosts(text: &str) -> Result<String, String> {
-    Ok(expand(text)?.join(","))
+    let Some(file) = text.strip_prefix('@') else { return Ok(text.to_owned()) };
+    let lines = read_lines(Path::new(file))?;
+    if lines.is_empty() {
+        tracing::warn!("{file} is empty, so it sets no hosts");
+    }
+    Ok(lines.join(","))
 }
 
 /// Parses one `SCHEME:CREDENTIALS` per line. A line `@FILE` stands for the lines of a file.
 ///
 /// # Errors
-/// Fails if a file cannot be read or a line has no scheme. The message never quotes the line,
-/// because it may contain a password.
+/// Fails if a file is empty or cannot be read, or if a line has no scheme. The message never
+/// quotes the line, because it may contain a password.
 pub fn credentials(text: &str) -> Result<Vec<(String, Bytes)>, String> {
-    let lines = text.split('\n').filter(|line| !line.is_empty()).map(expand);
-    lines.collect::<Result<Vec<_>, _>>()?.iter().flatten().map(|line| credential(line)).collect()
+    let mut all = Vec::new();
+    for line in text.split('\n').filter(|line| !line.is_empty()) {
+        match line.strip_prefix('@') {
+            Some(file) => all.extend(credentials_in(Path::new(file))?),
+            None => all.push(credential(line)?),
+        }
+    }
+    Ok(all)
 }
 
 /// Parses one `SCHEME:CREDENTIALS` per line of `file`.
@@ -49,7 +60,11 @@ pub fn credentials(text: &str) -> Result<Vec<(String, Bytes)>, String> {
 /// # Errors
 /// Fails like [`credentials`].
 pub fn credentials_in(file: &Path) -> Result<Vec<(String, Bytes)>, String> {
-    read_lines(file)?.iter().map(|line| credential(line)).collect()
+    let lines = read_lines(file)?;
+    if lines.is_empty() {
+        return Err(format!("{} is empty; write SCHEME:CREDENTIALS into it", file.display()));
+    }
+    lines.iter().map(|line| credential(line)).collect()
 }
 
 fn credential(line: &str) -> Result<(String, Bytes), String> {
@@ -94,14 +109,6 @@ fn acl_entry(entry: &str) -> Option<Acl> {
     Some(Acl::new(perms, scheme, id))
 }
 
-/// Returns the lines of the file if `text` is `@FILE`, and otherwise `text` itself.
-fn expand(text: &str) -> Result<Vec<String>, String> {
-    match text.strip_prefix('@') {
-        Some(file) => read_lines(Path::new(file)),
-        None => Ok(vec![text.to_owned()]),
-    }
-}
-
 /// Returns the non-empty lines of `file`, trimmed.
 fn read_lines(file: &Path) -> Result<Vec<String>, String> {
     let read = || {
@@ -114,8 +121,5 @@ fn read_lines(file: &Path) -> Result<Vec<String>, String> {
         decode_text(&bytes).ok_or_else(|| io::Error::other("the file is not valid UTF-8"))
     };
     let text = read().map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    if text.trim().is_empty() {
-        tracing::warn!("{} is empty, so it sets no hosts or credentials", file.display());
-    }
     Ok(text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect())
 }
