@@ -12,6 +12,7 @@ mod digests;
 mod events;
 mod followers;
 mod formation;
+mod formats;
 mod handover;
 mod held;
 mod members;
@@ -527,7 +528,14 @@ mod tests {
             let path = format!("/n{time_ms}");
             let kind = CreateKind::Ttl { ttl_ms: 60_000, enabled: true };
             let acl = Acl::open_unsafe();
-            let op = Op::Create { path: path.clone(), data: None, acl, flags: 5, kind };
+            let op = Op::Create {
+                path: path.clone(),
+                data: None,
+                acl,
+                flags: 5,
+                kind,
+                inherits_acl: false,
+            };
             pipeline.proposals.push(&Entry::internal(pipeline.time_ms(), 5, Body::Request(op)));
             pipeline.run_until_idle().unwrap();
             let state = pipeline.shared.state();

@@ -40,7 +40,8 @@ pub struct Options {
     pub auth: Vec<(String, Bytes)>,
     /// The ACL of every znode that a recipe creates, and of every request that passes
     /// [`Acl::client_default`]. It must not be empty. The default is [`Acl::open_unsafe`], with
-    /// which the znodes of a task queue get the queue's ACL instead.
+    /// which the znodes of a task queue get the queue's ACL instead. If the client has credentials,
+    /// its other znodes then inherit the ACL of a parent that restricts who may create children.
     ///
     /// The server replaces an entry of the `auth` scheme with the identities of the client that
     /// creates the znode. If clients with different identities share a recipe, list all of those

@@ -5,6 +5,7 @@ use pinfold_proto::records::{ClientInfo, ReconfigRequest};
 use pinfold_proto::{Acl, AddWatchMode, CreateMode, ErrorCode, Stat, WatcherType, jute, path};
 
 use crate::Error;
+use crate::shared::default_acl::on_the_wire;
 use crate::watches::WatchKind;
 
 /// The maximum TTL in milliseconds. ZooKeeper stores the TTL in 40 bits.
@@ -402,7 +403,8 @@ impl Request {
         const HEADER: usize = 8;
         let body = match self {
             Request::Create { path, data, acl, mode, .. } => {
-                create_size(chroot + path.len(), data, acl, *mode)
+                let mark = if Acl::is_client_default(acl) { 4 } else { 0 };
+                create_size(chroot + path.len(), data, acl, *mode) + mark
             }
             Request::SetData { path, data, .. } => 4 + chroot + path.len() + data_size(data) + 4,
             Request::SetAcl { path, acl, .. } => 4 + chroot + path.len() + acl_size(acl) + 4,
@@ -441,6 +443,7 @@ impl MultiOp {
 }
 
 fn create_size(path: usize, data: &Option<Bytes>, acl: &[Acl], mode: CreateMode) -> usize {
+    let (acl, _) = on_the_wire(acl);
     4 + path + data_size(data) + acl_size(acl) + 4 + if mode.is_ttl() { 8 } else { 0 }
 }
 

@@ -15,11 +15,12 @@ mod sleep;
 mod task;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 pub(crate) use clock::SessionClock;
 pub(crate) use config::Config;
 use identity::Identity;
+pub(crate) use identity::PASSWORD_SCHEME;
 use last_failure::LastFailure;
 use lifecycle::Lifecycle;
 pub(crate) use locals::Locals;
@@ -38,6 +39,8 @@ pub(crate) struct Shared {
     pub(crate) queue: CallQueue,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) identity: Identity,
+    /// The highest zxid in a response of this session.
+    pub(crate) last_zxid: AtomicI64,
     pub(crate) clock: SessionClock,
     pub(crate) last_failure: LastFailure,
     /// Has one more reference for each lock that the session holds.
@@ -53,7 +56,8 @@ impl Shared {
     pub(crate) fn new(mut config: Config, sink: Option<Arc<dyn Sink>>) -> Shared {
         config.shuffle_hosts();
         let lifecycle = Lifecycle::new(config.options.renew_session);
-        Shared::from_parts(config, sink, lifecycle, Arc::new(AtomicU64::new(1)))
+        let identity = Identity::new(&config.options);
+        Shared::from_parts(config, sink, lifecycle, identity, Arc::new(AtomicU64::new(1)))
     }
 
     /// Creates the state of the client's next session.
@@ -64,18 +68,22 @@ impl Shared {
         let Config { options, hosts, connector } = &self.config;
         let options = options.for_new_session(self.identity.credentials());
         let config = Config { options, hosts: hosts.clone(), connector: connector.clone() };
-        Shared::from_parts(config, sink, self.lifecycle.successor(), self.next_watch.clone())
+        let lifecycle = self.lifecycle.successor();
+        let identity = self.identity.successor(&config.options);
+        Shared::from_parts(config, sink, lifecycle, identity, self.next_watch.clone())
     }
 
     fn from_parts(
         config: Config,
         sink: Option<Arc<dyn Sink>>,
         lifecycle: Lifecycle,
+        identity: Identity,
         next_watch: Arc<AtomicU64>,
     ) -> Shared {
         Shared {
             queue: CallQueue::default(),
-            identity: Identity::new(&config.options),
+            identity,
+            last_zxid: AtomicI64::new(0),
             clock: SessionClock::new(config.options.session_timeout, config.sleep_clock()),
             last_failure: LastFailure::default(),
             holders: Arc::default(),

@@ -54,7 +54,7 @@ impl Acl {
         Acl { perms, id: Id::new(scheme, id) }
     }
 
-    /// Returns a placeholder that the client replaces with its `default_acl` option.
+    /// Returns a placeholder that stands for the client's `default_acl` option.
     ///
     /// Pass it wherever a request takes an ACL, also inside a multi. It is never sent to a server.
     /// An ACL that combines it with other entries is invalid.

@@ -11,6 +11,7 @@
 //! - `security`: Enables all of the above.
 
 pub mod acl;
+mod advance_zxid;
 mod capability;
 mod child_heads;
 mod client_name;
@@ -22,6 +23,7 @@ pub mod error;
 pub mod event;
 mod event_data;
 pub mod frame;
+mod inherited_acl;
 pub mod internal;
 pub mod jute;
 #[cfg(feature = "pem")]

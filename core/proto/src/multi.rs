@@ -6,6 +6,7 @@
 use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
 
+use crate::inherited_acl::INHERIT_ACL;
 use crate::jute::{self, DecodeError};
 use crate::op::OpCode;
 use crate::records::{
@@ -63,6 +64,39 @@ pub struct MultiRequest {
     pub ops: Vec<MultiOp>,
 }
 
+/// An operation of a request, with Pinfold's addition to its header.
+#[derive(Debug)]
+pub struct MarkedOp {
+    /// The operation as any server sees it.
+    pub op: MultiOp,
+    /// Whether the header has the mark [`INHERIT_ACL`].
+    pub inherits_acl: bool,
+}
+
+/// Decodes the operations of a `multi` or `multiRead` request from `body`.
+pub fn decode_marked_ops(mut body: &[u8]) -> Result<Vec<MarkedOp>, DecodeError> {
+    let mut ops = Vec::new();
+    loop {
+        let header: MultiHeader = read_record(&mut body)?;
+        if header.done {
+            return Ok(ops);
+        }
+        let op = match OpCode::from_i32(header.op) {
+            Some(OpCode::Create) => MultiOp::Create(read_record(&mut body)?),
+            Some(OpCode::Create2) => MultiOp::Create2(read_record(&mut body)?),
+            Some(OpCode::CreateContainer) => MultiOp::CreateContainer(read_record(&mut body)?),
+            Some(OpCode::CreateTtl) => MultiOp::CreateTtl(read_record(&mut body)?),
+            Some(OpCode::Delete) => MultiOp::Delete(read_record(&mut body)?),
+            Some(OpCode::SetData) => MultiOp::SetData(read_record(&mut body)?),
+            Some(OpCode::Check) => MultiOp::Check(read_record(&mut body)?),
+            Some(OpCode::GetData) => MultiOp::GetData(read_record(&mut body)?),
+            Some(OpCode::GetChildren) => MultiOp::GetChildren(read_record(&mut body)?),
+            _ => return Err(unsupported_op(header.op)),
+        };
+        ops.push(MarkedOp { op, inherits_acl: header.err == INHERIT_ACL });
+    }
+}
+
 /// Returns the error for an operation code that is not allowed in a multi.
 fn unsupported_op(op: i32) -> DecodeError {
     DecodeError::Invalid(format!("operation {op} cannot be part of a multi"))
@@ -70,26 +104,9 @@ fn unsupported_op(op: i32) -> DecodeError {
 
 impl MultiRequest {
     /// Decodes the request from `body`.
-    pub fn decode(mut body: &[u8]) -> Result<MultiRequest, DecodeError> {
-        let mut ops = Vec::new();
-        loop {
-            let header: MultiHeader = read_record(&mut body)?;
-            if header.done {
-                return Ok(MultiRequest { ops });
-            }
-            ops.push(match OpCode::from_i32(header.op) {
-                Some(OpCode::Create) => MultiOp::Create(read_record(&mut body)?),
-                Some(OpCode::Create2) => MultiOp::Create2(read_record(&mut body)?),
-                Some(OpCode::CreateContainer) => MultiOp::CreateContainer(read_record(&mut body)?),
-                Some(OpCode::CreateTtl) => MultiOp::CreateTtl(read_record(&mut body)?),
-                Some(OpCode::Delete) => MultiOp::Delete(read_record(&mut body)?),
-                Some(OpCode::SetData) => MultiOp::SetData(read_record(&mut body)?),
-                Some(OpCode::Check) => MultiOp::Check(read_record(&mut body)?),
-                Some(OpCode::GetData) => MultiOp::GetData(read_record(&mut body)?),
-                Some(OpCode::GetChildren) => MultiOp::GetChildren(read_record(&mut body)?),
-                _ => return Err(unsupported_op(header.op)),
-            });
-        }
+    pub fn decode(body: &[u8]) -> Result<MultiRequest, DecodeError> {
+        let ops = decode_marked_ops(body)?.into_iter().map(|marked| marked.op);
+        Ok(MultiRequest { ops: ops.collect() })
     }
 
     /// Appends the encoded request to `out`.

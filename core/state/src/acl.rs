@@ -171,8 +171,7 @@ pub fn resolve(list: &[Acl], ids: &[Id]) -> Result<AclList, ErrorCode> {
             "world" if acl.id.id == "anyone" => resolved.push(acl.clone()),
             "auth" => {
                 let before = resolved.len();
-                let own =
-                    ids.iter().filter(|id| AUTHENTICATED_SCHEMES.contains(&id.scheme.as_str()));
+                let own = authenticated(ids);
                 resolved.extend(own.map(|id| Acl { perms: acl.perms, id: id.clone() }));
                 if resolved.len() == before || resolved.len() > MAX_ENTRIES {
                     return Err(ErrorCode::InvalidAcl);
@@ -186,6 +185,44 @@ pub fn resolve(list: &[Acl], ids: &[Id]) -> Result<AclList, ErrorCode> {
         }
     }
     if resolved.is_empty() { Err(ErrorCode::InvalidAcl) } else { Ok(resolved) }
+}
+
+/// The ACL that a new znode inherits from its parent.
+pub(crate) enum Inherited {
+    /// Everyone may create children of the parent, so the znode keeps the ACL of its request. The
+    /// parent's ACL could keep the clients of a shared recipe from deleting their own znodes.
+    Nothing,
+    /// The parent's ACL.
+    Same,
+    /// The parent's ACL, and the entries that let the creator use the znode.
+    Extended(AclList),
+}
+
+/// Returns the ACL that a caller with the identities `ids` gives a child of a znode with the ACL
+/// `parent`.
+///
+/// # Errors
+/// Returns `InvalidAcl` if the result would have more than 1,000 entries.
+pub(crate) fn inherit(parent: &[Acl], ids: &[Id]) -> Result<Inherited, ErrorCode> {
+    /// A creator never gains `ADMIN`, which would reveal the password hashes of the other entries.
+    const USE: [i32; 4] = [Perms::CREATE, Perms::DELETE, Perms::READ, Perms::WRITE];
+
+    if allows(parent, Perms::CREATE, &[]) {
+        return Ok(Inherited::Nothing);
+    }
+    if USE.iter().all(|wanted| allows(parent, *wanted, ids)) {
+        return Ok(Inherited::Same);
+    }
+    let own = authenticated(ids).map(|id| Acl { perms: USE.iter().sum(), id: id.clone() });
+    let list: AclList = parent.iter().cloned().chain(own).collect();
+    if list.len() > MAX_ENTRIES {
+        return Err(ErrorCode::InvalidAcl);
+    }
+    Ok(Inherited::Extended(list))
+}
+
+fn authenticated(ids: &[Id]) -> impl Iterator<Item = &Id> {
+    ids.iter().filter(|id| AUTHENTICATED_SCHEMES.contains(&id.scheme.as_str()))
 }
 
 /// Returns the ACL as `getACL` reports it. Password hashes are masked unless the caller has the

@@ -13,6 +13,7 @@ use crate::acl::{AclList, AclPool};
 use crate::entry::{Body, Entry, Op};
 use crate::initial;
 use crate::quota::Exceeded;
+use crate::reconfiguration::new_history::zxid_at;
 use crate::restore::{RestoreChanges, RestoreRecord};
 use crate::session::{Session, SessionTable};
 use crate::tree::Tree;
@@ -137,6 +138,9 @@ pub struct StateMachine {
     pub(crate) last_restore: Option<RestoreChanges>,
     /// The zxids and sequence numbers that restores have skipped.
     pub(crate) restores: RestoreRecord,
+    /// Whether an entry has asked for an inherited ACL. Not part of the digest, because it does not
+    /// change the effect of any entry.
+    pub(crate) has_inherited_acls: bool,
 }
 
 impl Default for StateMachine {
@@ -164,12 +168,19 @@ impl StateMachine {
             lost_zxids: 0..0,
             last_restore: None,
             restores: RestoreRecord::default(),
+            has_inherited_acls: false,
         }
     }
 
     /// Returns the zxid of the last applied entry, or 0 if no entry has been applied.
     pub fn last_zxid(&self) -> i64 {
         self.last_zxid
+    }
+
+    /// Returns `true` if the log has had a create that inherits its ACL, so that every member must
+    /// already be able to apply one.
+    pub fn has_inherited_acls(&self) -> bool {
+        self.has_inherited_acls
     }
 
     /// Returns the table of open sessions.
@@ -195,7 +206,8 @@ impl StateMachine {
 
     /// Applies the next log entry. The result depends only on the current state and the entry.
     pub fn apply(&mut self, entry: &Entry) -> Applied {
-        self.last_zxid = self.next_zxid(&entry.body);
+        self.last_zxid = self.next_zxid(entry);
+        self.has_inherited_acls = self.has_inherited_acls || entry.body.inherits_acl();
         let mut write = Write {
             time_ms: entry.time_ms,
             zxid: self.last_zxid,
@@ -239,14 +251,16 @@ impl StateMachine {
             Body::Abandon { asked, error } => self.abandon(*asked, *error),
             Body::Restore(snapshot) => self.restore_snapshot(&mut write, snapshot),
             Body::WidenCounter(path) => self.widen_counter(path),
+            Body::AdvanceZxid => Outcome::Done(OpOutcome::Checked),
         };
         Applied { zxid: write.zxid, outcome, events: write.events, exceeded: write.exceeded }
     }
 
-    fn next_zxid(&self, body: &Body) -> i64 {
-        match body {
+    fn next_zxid(&self, entry: &Entry) -> i64 {
+        match entry.body {
             Body::Epoch => ((self.last_zxid >> 32) + 1) << 32,
             Body::Attach { .. } | Body::Found(_) => self.last_zxid,
+            Body::AdvanceZxid => zxid_at(entry.time_ms).unwrap_or(0).max(self.last_zxid + 1),
             // If the counter in the low 32 bits of the zxid overflows, the carry increments the
             // epoch. No election is needed.
             _ => self.last_zxid + 1,

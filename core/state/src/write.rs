@@ -11,7 +11,7 @@ use pinfold_proto::create_mode::CreateMode;
 use pinfold_proto::error::ErrorCode;
 use pinfold_proto::path as paths;
 
-use crate::acl;
+use crate::acl::{self, Inherited};
 use crate::entry::{CreateKind, Op};
 use crate::initial::{self, CONFIG, ROOT};
 use crate::machine::{OpOutcome, StateMachine, TreeEventKind, Write};
@@ -25,14 +25,22 @@ struct CreateParams<'a> {
     acl: &'a [Acl],
     flags: i32,
     kind: CreateKind,
+    inherits_acl: bool,
 }
 
 impl StateMachine {
     pub(crate) fn write(&mut self, write: &mut Write<'_>, op: &Op) -> Result<OpOutcome, ErrorCode> {
         match op {
-            Op::Create { path, data, acl, flags, kind } => self.create(
+            Op::Create { path, data, acl, flags, kind, inherits_acl } => self.create(
                 write,
-                &CreateParams { path, data: data.as_deref(), acl, flags: *flags, kind: *kind },
+                &CreateParams {
+                    path,
+                    data: data.as_deref(),
+                    acl,
+                    flags: *flags,
+                    kind: *kind,
+                    inherits_acl: *inherits_acl,
+                },
             ),
             Op::Delete { path, version } => self.delete(write, path, *version),
             Op::SetData { path, data, version } => {
@@ -64,9 +72,16 @@ impl StateMachine {
         let owner = owner_of(write.session_id, params.kind, mode)?;
         self.check_session(write)?;
         let parent_path = parent_of(params.path)?;
-        let acl = self.acls.resolve(params.acl, write.auth)?;
-        let parent = self.node(parent_path)?;
+        let mut acl = self.acls.resolve(params.acl, write.auth)?;
+        let parent = self.tree.get(parent_path).ok_or(ErrorCode::NoNode)?;
         check_permission(parent, Perms::CREATE, write)?;
+        if params.inherits_acl {
+            match acl::inherit(&parent.acl, write.auth)? {
+                Inherited::Nothing => {}
+                Inherited::Same => acl = parent.acl.clone(),
+                Inherited::Extended(list) => acl = self.acls.intern(list),
+            }
+        }
         let path: ArcStr = if mode.is_sequential() {
             parent.sequential_path(params.path).into()
         } else {
@@ -297,7 +312,7 @@ fn owner_of(session_id: i64, kind: CreateKind, mode: CreateMode) -> Result<Owner
     }
 }
 
-fn parent_of(path: &str) -> Result<&str, ErrorCode> {
+pub(crate) fn parent_of(path: &str) -> Result<&str, ErrorCode> {
     match path.rfind('/') {
         _ if path.contains('\0') => Err(ErrorCode::BadArguments),
         None => Err(ErrorCode::BadArguments),

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use pinfold_server::environment::Fault;
 
 use crate::faults::failover::Failover;
 use crate::faults::schedule::{ScheduledFault, plan};
@@ -118,6 +119,26 @@ impl RunConfig {
     /// Returns `true` if each server has clients that stay with it and keep syncing and reading.
     pub(crate) fn has_probes(&self) -> bool {
         self.scenario == Scenario::Requests && self.draw(3, &[false, true])
+    }
+
+    /// Returns `true` if clients ask for the new kinds of log entry while servers are upgraded.
+    ///
+    /// The runs with other planted bugs have no upgrade, because their tests name particular seeds.
+    pub(crate) fn has_upgrade(&self) -> bool {
+        let is_wanted = |bug: Bug| bug.server_fault() == Some(Fault::UnannouncedFormat);
+        self.scenario == Scenario::Requests
+            && self.bug.is_none_or(is_wanted)
+            && self.draw(4, &[false, false, true])
+    }
+
+    /// Returns how often `server` starts with the previous formats before it is upgraded.
+    pub(crate) fn starts_before_upgrade(&self, server: u64) -> u64 {
+        let is_initial = server <= self.initial_servers();
+        if self.has_upgrade() && is_initial {
+            self.draw(8 + server, &[0, 0, 0, 1, 1, 2])
+        } else {
+            0
+        }
     }
 
     /// Returns `true` if each server has its own sync time. Otherwise, syncs take no time unless a

@@ -61,4 +61,6 @@ pub enum Fault {
     /// An election restarts all session timeouts.
     #[doc(hidden)]
     ElectionRestartsTimeouts,
+    /// A server writes a new kind of entry without waiting for the other members to announce it.
+    UnannouncedFormat,
 }

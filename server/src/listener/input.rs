@@ -356,13 +356,9 @@ impl<'a, R> Input<'a, R> {
             RequestBody::Write(mut body, mut form) => {
                 let shared = self.shared;
                 let now_ms = shared.clock.at_ms(batch.received);
-                let ops = match &body {
-                    // The write is rejected below, so nothing would release its reservation.
-                    _ if self.connection.is_read_only() => &[],
-                    Body::Request(op) => std::slice::from_ref(op),
-                    Body::Multi(ops) => &ops[..],
-                    _ => &[],
-                };
+                // A read-only server rejects the write below, and would never release a
+                // reservation.
+                let ops = if self.connection.is_read_only() { &[] } else { body.ops() };
                 match shared.data_limit.admit(ops, &auth, frame_bytes, now_ms, || shared.state()) {
                     Ok(bytes) => reserved = bytes,
                     Err(refusal) => (body, form) = refusal.rewrite(body, form),

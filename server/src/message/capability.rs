@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::environment::Environment;
+
 /// A feature that some releases lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Capability {
@@ -19,10 +21,16 @@ pub(crate) enum Capability {
     SessionNames,
     /// The server can apply [`Body::WidenCounter`](pinfold_state::Body::WidenCounter).
     WideCounters,
+    /// The server can apply a create that [inherits its ACL](pinfold_state::Body::inherits_acl).
+    InheritedAcls,
+    /// The server can apply [`Body::AdvanceZxid`](pinfold_state::Body::AdvanceZxid).
+    AdvancedZxids,
 }
 
-// Read by 0.1.10: all four names. This release uses these features with every peer.
-const NAMES: [(Capability, &str); 4] = [
+const NAMES: [(Capability, &str); 6] = [
+    (Capability::InheritedAcls, "inherited-acls"),
+    (Capability::AdvancedZxids, "advanced-zxids"),
+    // Read by 0.1.10: the other four names. This release uses these features with every peer.
     (Capability::ConfiguredMembers, "configured-members"),
     (Capability::ConnectedSessions, "connected-sessions"),
     (Capability::SessionNames, "session-names"),
@@ -37,6 +45,16 @@ impl Capabilities {
     /// Returns the capabilities of this release.
     pub(crate) fn all() -> Capabilities {
         Capabilities(NAMES.iter().map(|(capability, _)| *capability).collect())
+    }
+
+    /// Returns the capabilities of a server that runs in `environment`.
+    pub(crate) fn of(environment: &Environment) -> Capabilities {
+        let mut own = Capabilities::all();
+        if environment.has_previous_formats() {
+            own.0.remove(&Capability::InheritedAcls);
+            own.0.remove(&Capability::AdvancedZxids);
+        }
+        own
     }
 
     pub(crate) fn has(&self, capability: Capability) -> bool {

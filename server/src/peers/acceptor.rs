@@ -94,16 +94,19 @@ impl Acceptor {
             _ = cancelled => None,
         };
         let Some((mut socket, hello)) = greeted else { return Ok(()) };
+        let capabilities = Capabilities::of(&self.connector.environment);
         if let Some(inbox) = self.cluster_status.diversion(hello) {
             // Closing the link makes the peer resend what the pipeline needs to know.
             return tokio::select! {
                 biased;
                 () = inbox.closed() => Ok(()),
-                ended = divert(socket, hello.from, &inbox) => ended,
+                ended = divert(socket, hello.from, capabilities, &inbox) => ended,
             };
         }
 
-        let Some(response) = self.cluster_status.respond(hello) else { return Ok(()) };
+        let Some(response) = self.cluster_status.respond(hello, capabilities) else {
+            return Ok(());
+        };
         response.send(&mut socket).await?;
         if !matches!(response, HelloResponse::Welcome(_)) {
             return Ok(());
@@ -183,9 +186,10 @@ impl Acceptor {
 async fn divert(
     mut socket: Socket,
     from: NodeId,
+    capabilities: Capabilities,
     inbox: &UnboundedSender<Message>,
 ) -> std::io::Result<()> {
-    HelloResponse::Welcome(Capabilities::all()).send(&mut socket).await?;
+    HelloResponse::Welcome(capabilities).send(&mut socket).await?;
     let mut input = BytesMut::new();
     while socket.read_buf(&mut input).await? > 0 {
         while let Some(frame) = Frame::decode(&mut input).map_err(std::io::Error::other)? {

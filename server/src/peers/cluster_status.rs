@@ -101,7 +101,11 @@ impl ClusterStatus {
     ///
     /// Returns `None` if this server has an empty data directory and is not allowed to bootstrap.
     /// Such a server may have lost its disk. It must not report itself as a new server.
-    pub(super) fn respond(&self, hello: Hello) -> Option<HelloResponse> {
+    pub(super) fn respond(
+        &self,
+        hello: Hello,
+        capabilities: Capabilities,
+    ) -> Option<HelloResponse> {
         if hello.to != self.id {
             return Some(HelloResponse::WrongId { actual_id: self.id });
         }
@@ -117,7 +121,7 @@ impl ClusterStatus {
         };
         let run_id = match hello.caller {
             Caller::Member(cluster) if cluster == cluster_info.cluster => {
-                return Some(HelloResponse::Welcome(Capabilities::all()));
+                return Some(HelloResponse::Welcome(capabilities));
             }
             Caller::Member(_) => 0,
             Caller::New { run_id, .. } => run_id,
@@ -151,11 +155,10 @@ mod tests {
         run_id: u32,
         wants_bootstrap: bool,
     ) -> Option<HelloResponse> {
-        cluster_status.respond(Hello {
-            caller: Caller::New { run_id, wants_bootstrap },
-            from,
-            to: 1,
-        })
+        cluster_status.respond(
+            Hello { caller: Caller::New { run_id, wants_bootstrap }, from, to: 1 },
+            Capabilities::all(),
+        )
     }
 
     #[tokio::test(start_paused = true)]

@@ -248,7 +248,8 @@ mod tests {
     async fn welcome_has_the_number_and_the_names_that_the_last_release_reads() {
         let mut sent = Vec::new();
         HelloResponse::Welcome(Capabilities::all()).send(&mut sent).await.unwrap();
-        let names = "configured-members,connected-sessions,session-names,wide-counters";
+        let names = "inherited-acls,advanced-zxids,configured-members,connected-sessions,\
+                     session-names,wide-counters";
         assert_eq!(sent, welcome(1, names));
     }
 

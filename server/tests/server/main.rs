@@ -11,6 +11,7 @@ mod first_start;
 mod four_letter;
 mod handover;
 mod holders;
+mod inherited_acls;
 mod limits;
 mod membership;
 mod peer_tls;

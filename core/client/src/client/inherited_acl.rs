@@ -30,8 +30,8 @@ impl InheritedAcl {
     }
 
     /// Sets the ACL for the requests that are submitted from now on.
-    pub fn set(&self, acl: Option<&[Acl]>) {
-        *ignore_poison(self.0.write()) = acl.map(Arc::from);
+    pub fn set(&self, acl: &[Acl]) {
+        *ignore_poison(self.0.write()) = Some(Arc::from(acl));
     }
 }
 

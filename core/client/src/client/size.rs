@@ -3,6 +3,7 @@
 use pinfold_proto::Acl;
 
 use crate::request::acl_size;
+use crate::shared::default_acl::on_the_wire;
 use crate::{Client, MultiOp};
 
 impl Client {
@@ -18,7 +19,7 @@ impl Client {
             MultiOp::Create { acl, .. } if Acl::is_client_default(acl) => {
                 let inherited = self.inherited_acl();
                 let default = inherited.as_deref().unwrap_or(&config.options.default_acl);
-                size - acl_size(acl) + acl_size(default)
+                size - acl_size(on_the_wire(acl).0) + acl_size(default)
             }
             _ => size,
         }

@@ -1,5 +1,7 @@
 //! Validates [`Options::default_acl`] and applies it to requests.
 
+use std::sync::LazyLock;
+
 use pinfold_proto::{Acl, ErrorCode, Perms};
 
 use crate::{Error, ErrorKind, MultiOp, Options, Request};
@@ -37,15 +39,18 @@ fn is_digest_id(id: &str) -> bool {
     id.split_once(':').is_some_and(|(_, hash)| hash.len() >= 24 && hash.bytes().all(is_base64))
 }
 
-/// Replaces every [`Acl::client_default`] in `request` with `default`.
-pub(crate) fn apply(request: &mut Request, default: &[Acl]) {
+/// Replaces [`Acl::client_default`] in `request` with `default`. If `inherits` is set, a create
+/// keeps the placeholder, and is then sent with the mark that lets the server choose its ACL.
+pub(crate) fn apply(request: &mut Request, default: &[Acl], inherits: bool) {
     let replace = |acl: &mut Vec<Acl>| {
         if Acl::is_client_default(acl) {
             default.clone_into(acl);
         }
     };
     match request {
-        Request::Create { acl, .. } | Request::SetAcl { acl, .. } => replace(acl),
+        Request::SetAcl { acl, .. } => replace(acl),
+        _ if inherits => {}
+        Request::Create { acl, .. } => replace(acl),
         Request::Multi { ops } => {
             for op in ops {
                 if let MultiOp::Create { acl, .. } = op {
@@ -55,6 +60,12 @@ pub(crate) fn apply(request: &mut Request, default: &[Acl]) {
         }
         _ => {}
     }
+}
+
+/// Returns the ACL that is sent for a create with `acl`, and whether the create is marked.
+pub(crate) fn on_the_wire(acl: &[Acl]) -> (&[Acl], bool) {
+    static OPEN: LazyLock<Vec<Acl>> = LazyLock::new(Acl::open_unsafe);
+    if Acl::is_client_default(acl) { (&OPEN, true) } else { (acl, false) }
 }
 
 /// Adds the likely cause to an `INVALID_ACL` error, because the caller of a recipe passed no ACL.

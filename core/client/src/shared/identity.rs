@@ -1,14 +1,23 @@
 //! Stores the session token and the credentials that the client presents when it connects.
 
-use std::sync::{Mutex, MutexGuard};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use pinfold_system::internal::lock;
 
 use crate::{Options, SessionToken};
 
+/// The scheme with which a client sends a password.
+pub(crate) const PASSWORD_SCHEME: &str = "digest";
+
 /// The token and credentials of a session.
-pub(crate) struct Identity(Mutex<IdentityState>);
+pub(crate) struct Identity {
+    state: Mutex<IdentityState>,
+    /// Whether the client has a password, a SASL user or a certificate. All sessions of a client
+    /// share it.
+    is_named: Arc<AtomicBool>,
+}
 
 struct IdentityState {
     /// The session's ID and password, or `None` before a new session's first handshake.
@@ -19,14 +28,33 @@ struct IdentityState {
 
 impl Identity {
     pub(super) fn new(options: &Options) -> Identity {
-        Identity(Mutex::new(IdentityState {
-            token: options.session,
-            credentials: options.auth.clone(),
-        }))
+        let is_named = options.auth.iter().any(|(scheme, _)| scheme == PASSWORD_SCHEME)
+            || options.sasl.is_some()
+            || options.tls.as_ref().is_some_and(|tls| tls.cert_file.is_some());
+        Identity::from_parts(options, Arc::new(AtomicBool::new(is_named)))
+    }
+
+    /// Returns the identity of the client's next session, which has these `options`.
+    pub(super) fn successor(&self, options: &Options) -> Identity {
+        Identity::from_parts(options, self.is_named.clone())
+    }
+
+    fn from_parts(options: &Options, is_named: Arc<AtomicBool>) -> Identity {
+        let state = IdentityState { token: options.session, credentials: options.auth.clone() };
+        Identity { state: Mutex::new(state), is_named }
     }
 
     fn lock(&self) -> MutexGuard<'_, IdentityState> {
-        lock(&self.0)
+        lock(&self.state)
+    }
+
+    /// Returns `true` if the client has an identity that an ACL can name, besides its address.
+    pub(crate) fn is_named(&self) -> bool {
+        self.is_named.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_named(&self) {
+        self.is_named.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn token(&self) -> Option<SessionToken> {

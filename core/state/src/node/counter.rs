@@ -99,7 +99,10 @@ mod tests {
         let path = path.to_owned();
         let acl = Acl::open_unsafe();
         let kind = CreateKind::Plain;
-        match apply(state, Body::Request(Op::Create { path, data: None, acl, flags, kind })) {
+        match apply(
+            state,
+            Body::Request(Op::Create { path, data: None, acl, flags, kind, inherits_acl: false }),
+        ) {
             Outcome::Done(OpOutcome::Created { path, .. }) => path.to_string(),
             other => format!("{other:?}"),
         }

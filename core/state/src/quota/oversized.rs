@@ -160,6 +160,7 @@ impl OversizedGrowth {
         let is_long = |list: &[Acl]| acl::memory(list) > ORDINARY_ACL_BYTES;
         let expands = list.iter().any(|entry| entry.id.scheme == "auth");
         path.len() + SEQUENCE_BYTES > ORDINARY_PATH_BYTES
+            || matches!(op, Op::Create { inherits_acl: true, .. })
             || is_long(list)
             || expands && acl::resolve(list, ids).is_ok_and(|list| is_long(&list))
     }
@@ -182,11 +183,11 @@ impl StateMachine {
                 _ => 0,
             };
             tally.has_long_path |= bytes > 0;
-            if let Op::Create { acl: list, .. } | Op::SetAcl { acl: list, .. } = op
-                && seen.insert(list)
+            if let Some(list) = self.requested_acl(op, ids)
+                && seen.insert(list.clone())
             {
-                bytes += acl_excess(self.acl_growth(list, ids) as usize);
-                acl::resolve(list, ids).ok().hash(&mut tally.acls);
+                bytes += acl_excess(self.acl_growth(&list, ids) as usize);
+                acl::resolve(&list, ids).ok().hash(&mut tally.acls);
             }
             tally.first_op = tally.first_op.or((bytes > 0).then_some(index));
             tally.added += bytes;
@@ -214,7 +215,14 @@ mod tests {
     use crate::{Body, CreateKind, Entry};
 
     fn create(path: &str, acl: Vec<Acl>) -> Op {
-        Op::Create { path: path.to_owned(), data: None, acl, flags: 0, kind: CreateKind::Plain }
+        Op::Create {
+            path: path.to_owned(),
+            data: None,
+            acl,
+            flags: 0,
+            kind: CreateKind::Plain,
+            inherits_acl: false,
+        }
     }
 
     #[test]

@@ -24,7 +24,7 @@ const FALLBACK_EPOCHS: i64 = 1 << 16;
 const SKEW_EPOCHS: i64 = 24;
 
 /// Returns the zxid that stands for the time `wall_ms`, or `None` if the clock is evidently wrong.
-fn zxid_at(wall_ms: i64) -> Option<i64> {
+pub(crate) fn zxid_at(wall_ms: i64) -> Option<i64> {
     let hours = wall_ms / HOUR_MS;
     let rest_ms = wall_ms % HOUR_MS;
     PLAUSIBLE_MS.contains(&wall_ms).then(|| (hours << 32) + (rest_ms << 32) / HOUR_MS)

@@ -1,5 +1,6 @@
 //! Estimates the memory that the tree occupies, and how much a write would add to it.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::ops::{AddAssign, SubAssign};
 use std::sync::Arc;
@@ -7,11 +8,12 @@ use std::sync::Arc;
 use pinfold_proto::acl::{Acl, Id};
 use pinfold_proto::create_mode::CreateMode;
 
-use crate::acl;
+use crate::acl::{self, Inherited};
 use crate::entry::Op;
 use crate::machine::StateMachine;
 use crate::node::{Node, Owner};
 use crate::queues;
+use crate::write::parent_of;
 
 /// The number of digits that a sequential create appends to the path.
 const SEQUENCE_DIGITS: usize = 10;
@@ -152,8 +154,8 @@ impl StateMachine {
             let total = growth.change.total();
             let stored = self.tree.get(path).map(Shape::of);
             let before = changed.get(path).copied().unwrap_or(stored);
-            if let Op::Create { acl, .. } | Op::SetAcl { acl, .. } = op {
-                growth.change.stored += self.acl_growth(acl, ids);
+            if let Some(acl) = self.requested_acl(op, ids) {
+                growth.change.stored += self.acl_growth(&acl, ids);
             }
             growth.changed += usize::from(matches!(op, Op::Delete { .. } | Op::SetData { .. }));
             let length = |data: &Option<bytes::Bytes>| data.as_ref().map_or(0, |data| data.len());
@@ -192,6 +194,20 @@ impl StateMachine {
         Growth { first_op: first_op.unwrap_or(0), ..growth }
     }
 
+    /// Returns the ACL that `op` sets, or the new one that it would inherit in the current state.
+    pub(crate) fn requested_acl<'a>(&self, op: &'a Op, ids: &[Id]) -> Option<Cow<'a, [Acl]>> {
+        if let Op::Create { path, inherits_acl: true, .. } = op
+            && let Some(parent) = parent_of(path).ok().and_then(|parent| self.tree.get(parent))
+            && let Ok(Inherited::Extended(list)) = acl::inherit(&parent.acl, ids)
+        {
+            return Some(Cow::Owned(list));
+        }
+        match op {
+            Op::Create { acl, .. } | Op::SetAcl { acl, .. } => Some(Cow::Borrowed(acl)),
+            _ => None,
+        }
+    }
+
     /// Returns the memory of an ACL, or 0 if it is invalid or a znode already uses it.
     pub(crate) fn acl_growth(&self, list: &[Acl], ids: &[Id]) -> i64 {
         if acl::is_for_everyone(list) {
@@ -227,7 +243,14 @@ mod tests {
 
     fn create(path: &str, bytes: usize, acl: Vec<Acl>, flags: i32) -> Op {
         let data = Some(vec![0; bytes].into());
-        Op::Create { path: path.to_owned(), data, acl, flags, kind: CreateKind::Plain }
+        Op::Create {
+            path: path.to_owned(),
+            data,
+            acl,
+            flags,
+            kind: CreateKind::Plain,
+            inherits_acl: false,
+        }
     }
 
     fn op() -> impl Strategy<Value = Op> {

@@ -32,7 +32,7 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         4 => (path.clone(), data.clone(), acl.clone(), 0..4i32).prop_map(
             |(path, data, acl, flags)| {
-                Op::Create { path, data, acl, flags, kind: CreateKind::Plain }
+                Op::Create { path, data, acl, flags, kind: CreateKind::Plain, inherits_acl: false }
             }
         ),
         2 => path.clone().prop_map(|path| Op::Delete { path, version: -1 }),
@@ -92,6 +92,7 @@ fn state(data: &str, acl: Vec<Acl>, time_ms: i64, timeout_ms: i32) -> StateMachi
         acl,
         flags: 0,
         kind: CreateKind::Plain,
+        inherits_acl: false,
     };
     machine.apply(&Entry::internal(time_ms, 1, Body::Request(create)));
     machine
@@ -129,6 +130,7 @@ fn digest_matches_released_servers() {
             acl: Acl::open_unsafe(),
             flags: (number % 2) as i32,
             kind: CreateKind::Plain,
+            inherits_acl: false,
         };
         apply(number as i64, Body::Request(create));
         if number % 3 == 0 {

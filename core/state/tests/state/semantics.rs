@@ -55,7 +55,14 @@ impl Fixture {
 
 fn create(path: &str, flags: i32) -> Op {
     let data = Some(bytes::Bytes::from_static(b"v"));
-    Op::Create { path: path.into(), data, acl: Acl::open_unsafe(), flags, kind: CreateKind::Plain }
+    Op::Create {
+        path: path.into(),
+        data,
+        acl: Acl::open_unsafe(),
+        flags,
+        kind: CreateKind::Plain,
+        inherits_acl: false,
+    }
 }
 
 fn collect(path: &str, unused_after_ms: i64) -> Op {
@@ -64,7 +71,14 @@ fn collect(path: &str, unused_after_ms: i64) -> Op {
 
 fn create_ttl(path: &str, flags: i32, ttl_ms: i64, enabled: bool) -> Op {
     let kind = CreateKind::Ttl { ttl_ms, enabled };
-    Op::Create { path: path.into(), data: None, acl: Acl::open_unsafe(), flags, kind }
+    Op::Create {
+        path: path.into(),
+        data: None,
+        acl: Acl::open_unsafe(),
+        flags,
+        kind,
+        inherits_acl: false,
+    }
 }
 
 fn delete(path: &str, version: i32) -> Op {
@@ -153,7 +167,7 @@ fn create_fails_in_zookeeper_order() {
     let mut fixture = Fixture::new();
     let bad_acl = |path: &str| match create(path, 0) {
         Op::Create { path, data, flags, kind, .. } => {
-            Op::Create { path, data, flags, kind, acl: Vec::new() }
+            Op::Create { path, data, flags, kind, acl: Vec::new(), inherits_acl: false }
         }
         other => other,
     };
@@ -323,6 +337,7 @@ fn containers_and_ttl_nodes_are_collected_once_eligible() {
         acl: Acl::open_unsafe(),
         flags: 4,
         kind: CreateKind::Container,
+        inherits_acl: false,
     };
     fixture.op(container);
     fixture.op(create_ttl("/t", 5, 10, true));
@@ -433,6 +448,7 @@ fn unused_container_is_collected_after_timeout() {
         acl: Acl::open_unsafe(),
         flags: 4,
         kind: CreateKind::Container,
+        inherits_acl: false,
     };
     assert!(matches!(fixture.op(container), Outcome::Done(_)));
     assert_eq!(fixture.failed(collect("/c", 0)), ErrorCode::BadArguments);
@@ -442,4 +458,38 @@ fn unused_container_is_collected_after_timeout() {
     assert_eq!(fixture.machine.collectable(created_ms + 100, 50).len(), 1);
     fixture.time_ms += 100;
     assert_eq!(fixture.op(collect("/c", 50)), Outcome::Done(OpOutcome::Deleted));
+}
+
+#[test]
+fn first_inheriting_create_is_remembered_across_snapshots() {
+    let mut fixture = Fixture::new();
+    let is_remembered = |machine: &StateMachine| {
+        StateMachine::restore(machine.snapshot().blocks()).unwrap().has_inherited_acls()
+    };
+    fixture.created("/a", 0);
+    assert!(!is_remembered(&fixture.machine));
+
+    let mut op = create("/a", 0);
+    if let Op::Create { inherits_acl, .. } = &mut op {
+        *inherits_acl = true;
+    }
+    // Even a create that fails is in the log.
+    assert_eq!(fixture.failed(op), ErrorCode::NodeExists);
+    assert!(is_remembered(&fixture.machine));
+}
+
+#[test]
+fn advanced_zxid_follows_a_plausible_clock_and_discards_nothing() {
+    let mut fixture = Fixture::new();
+    let mut advance_at = |time_ms| {
+        fixture.time_ms = time_ms;
+        fixture.body(SESSION, Body::AdvanceZxid).zxid
+    };
+    let noon_ms = 1_780_228_800_000;
+    assert_eq!(advance_at(0), 2);
+    let at_noon = advance_at(noon_ms);
+    assert_eq!(at_noon >> 32, noon_ms / 3_600_000);
+    assert_eq!(advance_at(noon_ms - 60_000), at_noon + 1);
+    assert!(!fixture.machine.is_discarded(at_noon - 1));
+    fixture.created("/of-the-same-session", 1);
 }

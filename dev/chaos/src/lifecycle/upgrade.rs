@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, BufMut};
-use pinfold_client::{Acl, CreateMode};
+use pinfold_client::{Acl, Client, CreateMode, Options};
 
 use super::deployment::{Deployment, PEER_PORT, ZooCfg, with_timeout, write_with_retry};
 use crate::cluster::network;
@@ -29,9 +29,11 @@ pub(super) async fn run(deployment: &mut Deployment, released: &Path) -> Result<
     let current = std::mem::replace(&mut deployment.cluster.program, released.to_owned());
     deployment.bootstrap(&ZooCfg::new(3), 3).await?;
     deployment.cluster.program = current;
+    let owner = log_in(deployment.cluster.hosts(1..=3)).await?;
 
     deployment.rolling_restart(&[1]).await?;
     lead_with(deployment, &[2, 3]).await?;
+    create_private_child(&log_in(deployment.cluster.hosts(1..=1)).await?).await?;
     hold_session(deployment, 1).await?;
 
     deployment.step("stop host 2, and read the welcome of host 1 from there");
@@ -39,10 +41,45 @@ pub(super) async fn run(deployment: &mut Deployment, released: &Path) -> Result<
     deployment.cluster.run_on(2, || check_welcome(2, 1))?;
     deployment.start(&[2]).await?;
     lead_with(deployment, &[1, 2]).await?;
+    create_private_child(&log_in(deployment.cluster.hosts(2..=2)).await?).await?;
     hold_session(deployment, 3).await?;
 
     deployment.rolling_restart(&[3]).await?;
+    deployment.step("create children of a private znode in the session from before the upgrade");
+    with_timeout("a child to inherit its ACL", async {
+        while !create_private_child(&owner).await? {}
+        Ok(())
+    })
+    .await?;
     deployment.kill_each_and_verify(&[1, 2, 3]).await
+}
+
+/// Opens a session with a password on the servers at `hosts`.
+async fn log_in(hosts: String) -> Result<Client> {
+    let auth = vec![("digest".to_owned(), "owner:secret".into())];
+    let options = Options { auth, session_timeout: SESSION_TIMEOUT, ..Options::new(hosts) };
+    Ok(Client::connect(options).await?)
+}
+
+/// Creates a private znode, and a child without an ACL. Returns `true` if the child is private.
+async fn create_private_child(client: &Client) -> Result<bool> {
+    let create = async || {
+        let mode = CreateMode::PersistentSequential;
+        let parent = client.create("/private-", "", mode, &Acl::creator_all()).await?.path;
+        let child = format!("{parent}/child");
+        client.create(&child, "", CreateMode::Persistent, &Acl::client_default()).await?;
+        client.get_acl(&child).await
+    };
+    with_timeout("a create with credentials", async {
+        loop {
+            match create().await {
+                Ok((acl, _)) => return Ok(acl != Acl::open_unsafe()),
+                Err(error) => ensure!(!client.state().is_final(), "the session was lost: {error}"),
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    })
+    .await
 }
 
 /// Transfers leadership until one of `hosts` leads.

@@ -1,7 +1,7 @@
 //! Generates seed inputs from valid frames, records and files.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use pinfold_proto::internal::{GET_OWNER_NAME, SET_CLIENT_NAME};
+use pinfold_proto::internal::{ADVANCE_ZXID, GET_OWNER_NAME, INHERIT_ACL, SET_CLIENT_NAME};
 use pinfold_proto::records::{
     AddWatchRequest, ConnectResponse, CreateRequest, CreateTtlRequest, DeleteRequest,
     ExistsRequest, GetChildren2Response, GetDataResponse, ReplyHeader, RequestHeader,
@@ -89,6 +89,12 @@ fn requests() -> Vec<Vec<u8>> {
         request(OpCode::Delete, &delete),
         multi(vec![MultiOp::Create2(create("/m", 2)), MultiOp::Delete(delete.clone())]),
         multi(vec![MultiOp::Create(create("/n", 0)), MultiOp::Create(create("/n/o", 1))]),
+        request(OpCode::Create2, &(create("/n/p", 0), INHERIT_ACL)),
+        request(
+            OpCode::Multi,
+            &((OpCode::Create2.code(), false, INHERIT_ACL), create("/n/q", 0), (-1, true, -1)),
+        ),
+        request(OpCode::Sync, &("/", ADVANCE_ZXID)),
         request(OpCode::CloseSession, &()),
     ];
     let mut inputs: Vec<_> =
@@ -170,6 +176,15 @@ fn entries() -> Vec<Vec<u8>> {
         acl: Acl::open_unsafe(),
         flags,
         kind: CreateKind::Plain,
+        inherits_acl: false,
+    };
+    let inheriting = Op::Create {
+        path: "/a/i".into(),
+        data: None,
+        acl: Acl::open_unsafe(),
+        flags: 0,
+        kind: CreateKind::Plain,
+        inherits_acl: true,
     };
     let bodies = [
         Body::Epoch,
@@ -180,6 +195,8 @@ fn entries() -> Vec<Vec<u8>> {
         Body::Request(Op::SetData { path: "/a".into(), data: None, version: -1 }),
         Body::Request(Op::SetAcl { path: "/a".into(), acl: Acl::open_unsafe(), version: 0 }),
         Body::Request(Op::Delete { path: "/b".into(), version: 0 }),
+        Body::Request(inheriting),
+        Body::AdvanceZxid,
         Body::Attach { password: [7; 16], timeout_ms: 4000 },
         Body::CloseSession,
     ];

@@ -64,6 +64,8 @@ struct OpView {
     ttl_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     acl: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    inherits_acl: bool,
 }
 
 impl Line {
@@ -127,6 +129,7 @@ fn entry_view(entry: &Entry) -> EntryView {
         Body::Reconfigure(_) => "reconfigure",
         Body::Activate { .. } => "activate",
         Body::Restore(_) => "restore",
+        Body::AdvanceZxid => "advance_zxid",
         Body::WidenCounter(path) => {
             view.ops.push(OpView { op: "widen_counter", path: path.clone(), ..OpView::default() });
             "request"
@@ -142,7 +145,7 @@ fn entry_view(entry: &Entry) -> EntryView {
 fn op_view(op: &Op) -> OpView {
     let path = op.path().to_owned();
     match op {
-        Op::Create { data, acl, flags, kind, .. } => OpView {
+        Op::Create { data, acl, flags, kind, inherits_acl, .. } => OpView {
             op: "create",
             path,
             data: Some(Content::new(data.as_deref())),
@@ -152,6 +155,7 @@ fn op_view(op: &Op) -> OpView {
                 CreateKind::Plain | CreateKind::Container => None,
             },
             acl: Some(znode::acl(acl)),
+            inherits_acl: *inherits_acl,
             ..OpView::default()
         },
         Op::Delete { version, .. } => {
@@ -207,6 +211,9 @@ impl fmt::Display for OpView {
         }
         if let Some(flags) = self.flags.filter(|flags| *flags != 0) {
             write!(f, " flags {flags}")?;
+        }
+        if self.inherits_acl {
+            write!(f, " inherits")?;
         }
         if let Some(ttl_ms) = self.ttl_ms {
             write!(f, " ttl {ttl_ms} ms")?;

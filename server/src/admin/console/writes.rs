@@ -70,6 +70,7 @@ impl WriteRequest {
                     data: data(&text)?,
                     flags: mode.flags(),
                     kind: CreateKind::Plain,
+                    inherits_acl: false,
                 }
             }
             WriteRequest::Set { path, data: text, version } => {

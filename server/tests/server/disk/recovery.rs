@@ -266,6 +266,7 @@ fn state_with_old_queue() -> StateMachine {
             acl: Acl::open_unsafe(),
             flags: 0,
             kind: CreateKind::Plain,
+            inherits_acl: false,
         };
         state.apply(&Entry::internal(1, SESSION, Body::Request(create)));
     }

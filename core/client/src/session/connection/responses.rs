@@ -1,5 +1,7 @@
 //! Decodes incoming frames, matches responses to their requests and dispatches watch events.
 
+use std::sync::atomic::Ordering;
+
 use bytes::{Buf, Bytes};
 use pinfold_proto::records::ReplyHeader;
 use pinfold_proto::{
@@ -161,6 +163,7 @@ impl Session {
         let Some(mut pending) = connection.in_flight.pop_front() else { return Ok(()) };
 
         self.last_zxid = self.last_zxid.max(header.zxid);
+        self.shared.last_zxid.store(self.last_zxid, Ordering::Relaxed);
         self.record_contact(pending.sent_at);
         self.shared.clock.record_response(connection.last_received);
         if pending.is_close {

@@ -233,9 +233,10 @@ impl Layout {
             _ => None,
         };
         if exposure.is_none() {
+            // Even the default is named, or the server would choose an ACL that was not checked.
             self.acl.inherited.set(match (&found, verdict) {
-                (Found::Acl(acl), Some(AclVerdict::Inherit) | None) => Some(acl),
-                _ => None,
+                (Found::Acl(acl), Some(AclVerdict::Inherit) | None) => acl,
+                _ => &client.options().default_acl,
             });
         }
         self.acl.exposure.send_if_modified(|known| std::mem::replace(known, exposure) != exposure);

@@ -37,7 +37,7 @@ impl Creator {
 
     pub(super) fn with_acl(acl: &[Acl]) -> Creator {
         let fixed = InheritedAcl::default();
-        fixed.set(Some(acl));
+        fixed.set(acl);
         Creator(Arc::new(fixed))
     }
 

@@ -19,8 +19,8 @@ pub(crate) struct Create {
     /// Sets the znode's data. `-` reads it from standard input.
     #[arg(index = 2, default_value = "")]
     data: String,
-    /// Sets the znode's ACL, as SCHEME:ID:PERMISSIONS,... --default-acl replaces the default
-    /// [default: world:anyone:cdrwa].
+    /// Sets the znode's ACL, as SCHEME:ID:PERMISSIONS,... Without it, the znode gets the ACL that
+    /// --default-acl describes.
     #[arg(index = 3, value_delimiter = ',')]
     acl: Vec<String>,
     /// Appends a sequence number to the name.
