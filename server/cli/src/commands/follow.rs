@@ -7,6 +7,7 @@
 mod changes;
 mod history;
 mod target;
+mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -115,7 +116,10 @@ impl Mirror {
         let copying = async {
             self.check_servers(arguments.overwrite).await?;
             self.target.access = Access::detect(&self.target.client, "/").await?;
-            self.copy_across_disconnects(arguments.once).await
+            // The copy is then safe to use even if the command never reaches its end.
+            tokens::overtake(&self.source, &self.target.client).await?;
+            self.copy_across_disconnects(arguments.once).await?;
+            tokens::overtake(&self.source, &self.target.client).await?.require_increasing()
         };
         let signal = tokio::select! {
             biased;
@@ -299,8 +303,10 @@ impl Mirror {
     /// had the same znodes, data and ACLs.
     async fn reconcile(&mut self) -> Result<bool, Failure> {
         let progress = Progress::counting("listing and reading znodes", None);
-        let (mut source, target) =
-            tokio::try_join!(read_tree(&self.source, &progress), self.target.read_tree(&progress))?;
+        let (mut source, target) = tokio::try_join!(
+            read_tree(&self.source, &progress),
+            read_tree(&self.target.client, &progress)
+        )?;
         drop(progress);
 
         // The children of a final znode cannot be corrected later, so a stale listing of them is
@@ -333,14 +339,19 @@ impl Mirror {
     async fn finish(&mut self) -> Result<(), Failure> {
         for round in 1..=MAX_ROUNDS {
             self.renew_sessions();
-            match self.reconcile().await {
-                Ok(true) => {
+            let compared = async {
+                let is_same = self.reconcile().await?;
+                Ok((is_same, tokens::overtake(&self.source, &self.target.client).await?))
+            };
+            match compared.await {
+                Ok((true, token_order)) => {
                     self.warn_about_jobs();
+                    token_order.require_increasing()?;
                     let summary = format!("both are the same: {} znodes", self.target.known.len());
                     write_stdout(&format!("{summary}; clients can switch to the copy\n"))?;
                     return Ok(());
                 }
-                Ok(false) => {}
+                Ok((false, _)) => {}
                 Err(failure) if round < MAX_ROUNDS && is_transient(&failure) => {}
                 Err(failure) => return Err(failure),
             }

@@ -8,9 +8,8 @@ use crate::commands::Failure;
 use crate::commands::text;
 use crate::commands::znodes::copy::{
     Access, FoundTree, Plan, Tree, Znode, ZnodeWrite, descendants, failure_at, is_same_acl, parent,
-    read_paths, read_tree,
+    read_paths,
 };
-use crate::output::Progress;
 
 /// The target, with a record of what `follow` has written to it.
 pub(super) struct MirrorTarget {
@@ -37,11 +36,6 @@ impl MirrorTarget {
             unconfirmed: Plan::default(),
             overwrites,
         }
-    }
-
-    pub(super) async fn read_tree(&mut self, progress: &Progress) -> Result<FoundTree, Failure> {
-        let client = &self.client;
-        self.access.read_target(client, async || read_tree(client, progress).await).await
     }
 
     /// Makes the whole target, which was read as `found`, match `source`. Returns `true` if it
@@ -141,7 +135,7 @@ impl MirrorTarget {
         // The plan is stored before it is applied. If a signal or a lost connection interrupts it,
         // `verify` needs it to distinguish our writes from another client's.
         self.unconfirmed = Plan::new(&self.client, &self.access, &source, found, deleted)?;
-        match self.unconfirmed.apply(&self.client, &mut self.access).await {
+        match self.unconfirmed.apply(&self.client).await {
             // The znode may have expired. The caller compares both trees again.
             Err(Failure::AtPath(path, error))
                 if error.is(NoNode)

@@ -139,14 +139,13 @@ pub(super) async fn import(arguments: &Import) -> Result<u8, Failure> {
         }
         let mut existing = read_outside_parents(client, &znodes).await?;
         check_acls(client, &znodes).await?;
-        let mut access =
-            Access::detect(client, if root_exists { root } else { parent(root) }).await?;
+        let access = Access::detect(client, if root_exists { root } else { parent(root) }).await?;
         if root_exists {
-            existing.append(&mut read_overwritten(client, &mut access, &znodes).await?);
+            existing.append(&mut read_overwritten(client, &znodes).await?);
         }
         let plan = Plan::new(client, &access, &znodes, &existing, &BTreeSet::new())?;
         ChangedJobs::of(&znodes).warn();
-        plan.apply(client, &mut access).await
+        plan.apply(client).await
     };
     run_at_path(session, path.as_deref().unwrap_or_default(), work).await
 }
@@ -184,22 +183,15 @@ async fn read_outside_parents(client: &Client, znodes: &Tree) -> Result<FoundTre
 }
 
 /// Reads the znodes of the target that `znodes` replace.
-async fn read_overwritten(
-    client: &Client,
-    access: &mut Access,
-    znodes: &Tree,
-) -> Result<FoundTree, Failure> {
+async fn read_overwritten(client: &Client, znodes: &Tree) -> Result<FoundTree, Failure> {
     let paths = Vec::from_iter(znodes.iter().map(|(path, znode)| (path.clone(), znode.size())));
-    let read = async || {
-        let progress = Progress::counting("checking the target", Some(paths.len()));
-        match read_paths(client, &paths, Some(&progress)).await {
-            Err(Failure::AtPath(_, error)) if error.is(ErrorCode::NoAuth) => {
-                read_despite_hidden_data(client, znodes, &paths).await
-            }
-            found => found,
+    let progress = Progress::counting("checking the target", Some(paths.len()));
+    let mut existing = match read_paths(client, &paths, Some(&progress)).await {
+        Err(Failure::AtPath(_, error)) if error.is(ErrorCode::NoAuth) => {
+            read_despite_hidden_data(client, znodes, &paths).await?
         }
+        found => found?,
     };
-    let mut existing = access.read_target(client, read).await?;
     // The import also overwrites the changes that other clients make in the meantime.
     for found in existing.values_mut() {
         found.stat.version = -1;

@@ -17,6 +17,8 @@ use pinfold_testkit::wire;
 use super::znodes::{stderr_of, stdout_of};
 use super::{Running, pinfold, run, server, text};
 
+/// The credentials without which a copy cannot fill a read-only znode.
+const AUTH: &str = "--auth=digest:copier:secret";
 const OPEN: &str = r#""acl":["world:anyone:cdrwa"]"#;
 
 fn create_sequential(client: &mut RawClient, prefix: &str) -> String {
@@ -63,7 +65,7 @@ fn import_continues_the_sequence_numbers_of_an_export() {
     let server = server();
     populate(&server);
     let exported = stdout_of(&server, &["export", "/app"]);
-    import(&server, &exported, &[]).unwrap();
+    import(&server, &exported, &[AUTH]).unwrap();
     assert_eq!(stdout_of(&server, &["export", "/to"]), exported);
     assert_eq!(stdout_of(&server, &["create", "-s", "/to/queue/n-"]), "/to/queue/n-0000000005\n");
 }
@@ -120,7 +122,7 @@ fn follow_copies_a_busy_source_across_a_disconnect() {
     let mut writer = RawClient::connect(&old.address());
     let following = std::thread::scope(|scope| {
         let watcher = scope.spawn(|| {
-            let mut command = pinfold(&new, &["follow", relay.address()]);
+            let mut command = pinfold(&new, &["follow", relay.address(), AUTH]);
             command.stderr(Stdio::null());
             let mut following = Running::start(command);
             assert!(following.line().starts_with("the copy is complete"));
@@ -151,7 +153,7 @@ fn follow_copies_a_busy_source_across_a_disconnect() {
 fn follow_seals_a_new_read_only_znode_without_another_change() {
     let old = server();
     let new = server();
-    let mut following = Running::start(pinfold(&new, &["follow", &old.address()]));
+    let mut following = Running::start(pinfold(&new, &["follow", &old.address(), AUTH]));
     assert!(following.line().starts_with("the copy is complete"));
     // While `follow` is suspended, it cannot see the znode before it becomes read-only.
     following.signal("-STOP");
@@ -165,6 +167,30 @@ fn follow_seals_a_new_read_only_znode_without_another_change() {
     }
     assert_eq!(stdout_of(&new, &["acl", "/app/sealed"]), "world:anyone:r\n");
     finish(following);
+}
+
+#[test]
+fn tokens_of_the_copy_exceed_those_of_the_source() {
+    let zxid_of = |server: &Server| RawClient::connect(&server.address()).set("/", "").mzxid;
+    let write_often = |server: &Server| {
+        let mut client = RawClient::connect(&server.address());
+        (0..300).map(|_| client.set("/", "").mzxid).last().unwrap()
+    };
+    let (old, new) = (server(), server());
+    let last = write_often(&old);
+    stdout_of(&new, &["follow", &old.address(), "--once"]);
+    assert!(zxid_of(&new) > last);
+
+    // This target is ahead at the start, so only the final comparison has to advance it.
+    let (old, new) = (server(), server());
+    let ahead = write_often(&new);
+    let mut following = Running::start(pinfold(&new, &["follow", &old.address()]));
+    assert!(following.line().starts_with("the copy is complete"));
+    assert!(zxid_of(&new) < ahead + 100);
+    write_often(&old);
+    let last = write_often(&old);
+    finish(following);
+    assert!(zxid_of(&new) > last);
 }
 
 #[test]

@@ -3,23 +3,18 @@
 //! A znode may have become read-only after its children were created. Until its copy is complete,
 //! the copy's ACL has one more entry, the *grant*, which admits the command. A repeated command
 //! must be able to use the grant, so it names the session's own identities. A session without
-//! credentials logs in as [`SHARED_USER`] instead, which any client can do. A random password would
-//! be lost with an interrupted command, and only a superuser could then repair the znode.
+//! credentials has none, and is asked for `--auth`.
 
 use std::collections::BTreeMap;
 
 use pinfold_client::{Acl, Client, CreateMode, ErrorCode, MultiOp, Perms};
 use pinfold_proto::Id;
-use pinfold_state::acl::{allows, digest_id};
+use pinfold_state::acl::allows;
 
-use super::{FoundTree, Tree, failure_at};
+use super::{Tree, failure_at};
 use crate::commands::Failure;
 use crate::commands::znodes::{BATCH_SIZE, child};
 
-/// The `digest` user of a session without credentials. Its password is no secret, so it only gets
-/// grants on znodes that everyone may read.
-const SHARED_USER: &str = "pinfold-copy";
-const SHARED_CREDENTIALS: &str = "pinfold-copy:pinfold-copy";
 /// The name of a znode that occurs only in requests that are sure to fail.
 const PROBE: &str = "pinfold-probe";
 
@@ -32,7 +27,6 @@ pub(in crate::commands) struct Access {
     has_all_ids: bool,
     /// `true` if the server checks no ACLs for this session.
     is_unrestricted: bool,
-    has_logged_in_as_shared_user: bool,
 }
 
 impl Access {
@@ -57,7 +51,7 @@ impl Access {
             Err(error) if error.is(ErrorCode::Unimplemented) => (configured_ids(client), false),
             Err(error) => return Err(error.into()),
         };
-        Ok(Access { ids, has_all_ids, is_unrestricted, has_logged_in_as_shared_user: false })
+        Ok(Access { ids, has_all_ids, is_unrestricted })
     }
 
     /// Returns `true` if `acl` gives the session all of the `wanted` permissions. In case of doubt,
@@ -69,10 +63,7 @@ impl Access {
 
     fn is_own(&self, entry: &Acl) -> bool {
         match &*entry.id.scheme {
-            "digest" => {
-                let user = user_name(&entry.id.id);
-                user == SHARED_USER || self.ids.contains(&Id::new("digest", user))
-            }
+            "digest" => self.ids.contains(&Id::new("digest", user_name(&entry.id.id))),
             "ip" | "sasl" | "x509" if self.has_all_ids => {
                 allows(std::slice::from_ref(entry), Perms::ALL, &self.ids)
             }
@@ -80,50 +71,11 @@ impl Access {
         }
     }
 
-    /// Returns `acl` with the grant, or `None` if the grant would expose the znode's data.
+    /// Returns `acl` with the grant, or `None` if the session has no credentials.
     pub(super) fn with_grant(&self, acl: &[Acl]) -> Option<Vec<Acl>> {
         let has_credentials =
             self.ids.iter().any(|id| ["digest", "sasl", "x509"].contains(&&*id.scheme));
-        // The scheme `auth` stands for all identities of the session, including the shared user.
-        let grant = if has_credentials && !self.has_logged_in_as_shared_user {
-            Acl::creator_all()
-        } else if allows(acl, Perms::READ, &[]) {
-            vec![Acl::new(Perms::ALL, "digest", digest_id(SHARED_CREDENTIALS))]
-        } else {
-            return None;
-        };
-        Some([acl, &grant].concat())
-    }
-
-    /// Logs in as the shared user if one of `acls` names it. Returns `true` if the session has
-    /// gained that identity, so that it can now see more of these ACLs.
-    pub(super) async fn log_in_for<'a>(
-        &mut self,
-        client: &Client,
-        acls: impl Iterator<Item = &'a Vec<Acl>>,
-    ) -> Result<bool, Failure> {
-        let is_shared =
-            |entry: &Acl| entry.id.scheme == "digest" && user_name(&entry.id.id) == SHARED_USER;
-        if self.has_logged_in_as_shared_user || !acls.flatten().any(is_shared) {
-            return Ok(false);
-        }
-        client.add_auth("digest", SHARED_CREDENTIALS).await?;
-        self.has_logged_in_as_shared_user = true;
-        Ok(true)
-    }
-
-    /// Reads znodes of the target with `read`, and takes over the grants of an interrupted copy.
-    pub(in crate::commands) async fn read_target(
-        &mut self,
-        client: &Client,
-        read: impl AsyncFn() -> Result<FoundTree, Failure>,
-    ) -> Result<FoundTree, Failure> {
-        let tree = read().await?;
-        if self.log_in_for(client, tree.values().map(|found| &found.znode.acl)).await? {
-            read().await
-        } else {
-            Ok(tree)
-        }
+        has_credentials.then(|| [acl, &Acl::creator_all()].concat())
     }
 }
 

@@ -157,9 +157,7 @@ impl<'a> Planner<'a> {
         let is_large = znode.size() > 0
             && self.set_size(path, znode) + extra > self.client.options().max_request;
         let is_behind = znode.sequence > children.created;
-        let needs = children.permissions()
-            | only_if(is_large, Perms::WRITE)
-            | only_if(is_behind && is_counter_usable(znode), ADVANCE);
+        let needs = children.permissions() | only_if(is_large, Perms::WRITE);
         let acl = self.working_acl(znode, needs, is_behind).ok_or_else(|| denied(path))?;
         self.complete(path, znode, &acl, 0, is_behind);
         if is_large {
@@ -216,13 +214,13 @@ impl<'a> Planner<'a> {
         self.client.multi_op_size(&MultiOp::set(path, "", -1)) - 1 + znode.size()
     }
 
-    /// Returns the ACL that gives the session the permissions in `needs` while `znode` is written.
-    /// If possible, the ACL also allows advancing a counter that `is_behind`.
+    /// Returns the ACL that gives the session the permissions in `needs` while `znode` is written,
+    /// and that allows advancing a counter that `is_behind`.
     fn working_acl(&self, znode: &Znode, needs: i32, is_behind: bool) -> Option<Vec<Acl>> {
-        let own = |wanted| self.access.permits(&znode.acl, wanted).then(|| znode.acl.clone());
-        own(needs | only_if(is_behind, ADVANCE))
-            .or_else(|| self.access.with_grant(&znode.acl))
-            .or_else(|| own(needs))
+        if self.access.permits(&znode.acl, needs | only_if(is_behind, ADVANCE)) {
+            return Some(znode.acl.clone());
+        }
+        self.access.with_grant(&znode.acl)
     }
 
     /// Plans the last steps for a znode that has the working ACL `acl`.
@@ -271,6 +269,7 @@ fn reject_ephemeral(path: &str, old: &Found) -> Result<(), Failure> {
 
 fn denied(path: &str) -> Failure {
     let reason = "NO_AUTH: the ACL does not allow this session to write the znode's data, ACL, \
-                  children or sequence counter on the target; see --auth";
+                  children or sequence counter on the target; pass --auth, with any user and \
+                  password of your own if the copy creates the znode";
     failure_at(path, reason)
 }

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use pinfold_client::{Client, CreateMode, Error, MultiOp, Outcome};
 
-use super::{Access, Plan, ZnodeWrite, batches, counters, parent};
+use super::{Plan, ZnodeWrite, batches, counters, parent};
 use crate::commands::Failure;
 use crate::output::Progress;
 
@@ -15,16 +15,7 @@ type Response = Pin<Box<dyn Future<Output = Result<(), Error>>>>;
 impl Plan {
     /// Applies the plan. After a failure, any of its writes may have been applied, and a new plan
     /// can complete the copy.
-    pub(in crate::commands) async fn apply(
-        &self,
-        client: &Client,
-        access: &mut Access,
-    ) -> Result<(), Failure> {
-        let acls = self.writes().filter_map(|(_, write)| match write {
-            ZnodeWrite::Create(_, acl) | ZnodeWrite::SetAcl(acl, _) => Some(acl),
-            _ => None,
-        });
-        access.log_in_for(client, acls).await?;
+    pub(in crate::commands) async fn apply(&self, client: &Client) -> Result<(), Failure> {
         let mut applied = 0;
         let result = async {
             write_counted(client, "setting ACLs", self.acls.iter(), &mut applied).await?;

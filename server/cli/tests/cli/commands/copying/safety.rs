@@ -12,10 +12,10 @@ use pinfold_testkit::relay::Relay;
 
 use super::super::znodes::{stderr_of, stdout_of};
 use super::super::{Running, pinfold, run, server, text};
-use super::{OPEN, finish, import, populate, wait_for};
+use super::{AUTH, OPEN, finish, import, populate, wait_for};
 
 fn follow(target: &Server, source: &str, flags: &[&str]) -> Running {
-    let mut command = pinfold(target, &["follow", source, "--session-timeout", "4s"]);
+    let mut command = pinfold(target, &["follow", source, "--session-timeout", "4s", AUTH]);
     command.args(flags).stderr(Stdio::piped());
     let mut following = Running::start(command);
     assert!(following.line().starts_with("the copy is complete"));
@@ -203,6 +203,20 @@ fn import_overwrites_a_znode_that_it_may_not_read() {
 }
 
 #[test]
+fn copy_of_a_read_only_parent_asks_for_credentials_before_its_first_write() {
+    let (old, new) = (server(), server());
+    populate(&old);
+    let refusals = [
+        import(&new, stdout_of(&old, &["export", "/app"]), &[]).unwrap_err(),
+        stderr_of(&new, &["follow", &old.address(), "--once"]),
+    ];
+    for refusal in refusals {
+        assert!(refusal.contains("/sealed: NO_AUTH") && refusal.contains("--auth"), "{refusal}");
+    }
+    assert_eq!(stdout_of(&new, &["ls", "/"]), "zookeeper\n");
+}
+
+#[test]
 fn interrupted_import_with_credentials_admits_only_their_owner() {
     let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
     let lines =
@@ -263,7 +277,7 @@ fn filtered_export_is_imported() {
     populate(&server);
     let exported = stdout_of(&server, &["export", "/app"]);
     let kept = Vec::from_iter(exported.lines().filter(|line| !line.contains("/queue")));
-    import(&server, kept.join("\n"), &[]).unwrap();
+    import(&server, kept.join("\n"), &[AUTH]).unwrap();
     assert_eq!(stdout_of(&server, &["ls", "/to"]), "sealed\n");
 }
 

@@ -22,6 +22,7 @@ use tempfile::TempDir;
 use super::zookeeper_files::{encode, finish_snapshot};
 
 /// The root of every tree, which is also the chroot of the commands.
+const AUTH: &str = "--auth=digest:copier:secret";
 const ROOT: &str = "/t";
 const LARGEST: &str = "/t/largest";
 /// A znode whose counter has passed 2^31.
@@ -257,9 +258,9 @@ fn copy_online(rng: &mut Rng, source: &Site, route: Route, directory: TempDir) -
     target.run(&["create", ROOT]);
     let empty = target.read();
     let to = target.hosts();
-    let mut args = vec!["follow", &from, "--once", "--overwrite", "--hosts"];
+    let mut args = vec!["follow", &from, "--once", "--overwrite", AUTH, "--hosts"];
     if let Route::Export = route {
-        args = vec!["import", "/", file.to_str().unwrap(), "--overwrite", "--hosts"];
+        args = vec!["import", "/", file.to_str().unwrap(), "--overwrite", AUTH, "--hosts"];
         let export = succeed(&mut pinfold(&["export", "/", "--hosts", &from])).stdout;
         let lines = Vec::from_iter(export.split_inclusive(|byte| *byte == b'\n'));
         fs::write(&file, lines[..rng.usize(1..lines.len())].concat()).unwrap();
@@ -278,7 +279,8 @@ fn copy_online(rng: &mut Rng, source: &Site, route: Route, directory: TempDir) -
         target.check_acls();
     }
     if matches!(route, Route::Follow) && rng.bool() {
-        let mut child = pinfold(&["follow", &from, "--overwrite", "--hosts", &to]).spawn().unwrap();
+        let mut child =
+            pinfold(&["follow", &from, "--overwrite", AUTH, "--hosts", &to]).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         assert!(lines.next().is_some(), "{:?}", child.wait_with_output());
         succeed(Command::new("kill").arg(child.id().to_string()));
@@ -302,9 +304,17 @@ fn interrupt_online(rng: &mut Rng, target: &Site, args: &[&str]) {
     let relay = Relay::to(&target.server.address()).unwrap();
     let mut client = RawClient::connect(&target.server.address());
     let mut zxid = || client.call(OpCode::Sync, &"/").zxid;
-    let last = zxid() + count as i64;
+    // `follow` may move the zxid to the clock, so the writes are counted from each jump.
+    let mut first = zxid();
+    let has_written = || {
+        let now = zxid();
+        if now >> 32 != first >> 32 {
+            first = now;
+        }
+        now >= first + count as i64
+    };
     let child = pinfold(args).arg(format!("{}{ROOT}", relay.address())).spawn().unwrap();
-    kill_when(child, || zxid() >= last);
+    kill_when(child, has_written);
     relay.close();
     // This write follows those that the server had already received.
     client.set("/", "");
