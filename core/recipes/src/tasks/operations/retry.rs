@@ -7,6 +7,7 @@
 //! before their dependents.
 
 pub(crate) mod causes;
+mod dependents;
 pub(crate) mod exclusion;
 pub(crate) mod lost_inputs;
 mod stopping;
@@ -20,13 +21,13 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Outcome};
 
 use self::causes::{Causes, Fate, Origin};
+use self::dependents::{DependentRange, list_ranges};
 use self::exclusion::{Exclusion, Reservation};
 use self::stopping::retry_stopping;
 use crate::base::bulk::{self, max_batch_bytes, read_each, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
-use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
@@ -70,11 +71,28 @@ enum Motive {
     Input(CompactId),
 }
 
-/// A task that is revived if `motive` still applies to its dead letter.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// A task that is revived if its dead letter gives a [`Motive`].
+#[derive(Clone, Copy)]
 struct RetryCandidate {
     task: CompactId,
+    /// `None` for a task that may have failed because of a revived input.
+    origin: Option<Origin>,
+}
+
+/// The work that a retry has left.
+#[derive(Clone, Default)]
+struct Todo {
+    candidates: VecDeque<RetryCandidate>,
+    /// The dependents of revived tasks. Many inputs can have nearly the same range, so the ranges
+    /// are collected until no candidate is left, and then listed together.
+    ranges: Vec<DependentRange>,
+}
+
+/// A candidate whose dead letter gives a reason to revive it.
+struct Found {
+    candidate: RetryCandidate,
     motive: Motive,
+    letter: DeadTask,
 }
 
 /// A task that a multi revives.
@@ -83,7 +101,7 @@ struct Revival {
     /// The czxid of its dead letter.
     czxid: i64,
     /// The range of its failed dependents.
-    dependents: Option<[CompactId; 2]>,
+    dependents: Option<DependentRange>,
 }
 
 /// The tasks that one multi revives.
@@ -94,8 +112,8 @@ struct RevivalBatch {
     /// The keys that the operations write.
     keys: Vec<GuardedKey>,
     members: BTreeMap<CompactId, Revival>,
-    /// The candidates for which the multi has no room.
-    rest: VecDeque<RetryCandidate>,
+    /// The work for which the multi has no room.
+    rest: Todo,
 }
 
 /// Retries `tasks` together, and returns the outcome for each.
@@ -127,7 +145,9 @@ struct Retry<'a> {
     layout: &'a Layout,
     revived: BTreeSet<CompactId>,
     /// A task that fails again during the call is revived only once per revival of its input.
-    handled: BTreeSet<RetryCandidate>,
+    handled: BTreeSet<(CompactId, Motive)>,
+    /// The revived tasks that had failed dependents.
+    inputs: BTreeSet<CompactId>,
     refusals: BTreeMap<CompactId, String>,
     is_reply_lost: bool,
     /// Whether the queue is full, so that each dead letter must make room for its task.
@@ -141,6 +161,7 @@ impl<'a> Retry<'a> {
             layout,
             revived: BTreeSet::new(),
             handled: BTreeSet::new(),
+            inputs: BTreeSet::new(),
             refusals: BTreeMap::new(),
             is_reply_lost: false,
             deletes_first: false,
@@ -159,10 +180,9 @@ impl<'a> Retry<'a> {
                 .map_err(|error| after_partial_write(error, !self.revived.is_empty()))?;
 
             let causes = self.find_causes(tasks).await?;
-            let candidate =
-                |(task, origin)| RetryCandidate { task, motive: Motive::Origin(origin) };
-            let origins = causes.origins().into_iter().map(candidate).collect();
-            let revived = self.revive(origins).await;
+            let candidate = |(task, origin)| RetryCandidate { task, origin: Some(origin) };
+            let candidates = causes.origins().into_iter().map(candidate).collect();
+            let revived = self.revive(Todo { candidates, ranges: Vec::new() }).await;
             let has_written = self.is_reply_lost || !self.revived.is_empty();
             revived.map(|()| causes).map_err(|error| after_partial_write(error, has_written))
         })
@@ -265,7 +285,7 @@ impl<'a> Retry<'a> {
     }
 
     /// Revives `todo` and the tasks that have failed because of them, one multi at a time.
-    async fn revive(&mut self, mut todo: VecDeque<RetryCandidate>) -> Result<(), Error> {
+    async fn revive(&mut self, mut todo: Todo) -> Result<(), Error> {
         let mut backoff = Backoff::new();
         let latest = LatestTasks::new(self.client, self.layout);
         loop {
@@ -308,30 +328,25 @@ impl<'a> Retry<'a> {
                     self.drop_unrevived(&mut batch.members).await?;
                 }
             }
-            self.record_revived(batch.members, &mut todo).await?;
+            self.record_revived(batch.members, &mut todo);
         }
     }
 
     /// Records that `members` are back in the queue, and adds their failed dependents to `todo`.
-    async fn record_revived(
-        &mut self,
-        members: BTreeMap<CompactId, Revival>,
-        todo: &mut VecDeque<RetryCandidate>,
-    ) -> Result<(), Error> {
+    fn record_revived(&mut self, members: BTreeMap<CompactId, Revival>, todo: &mut Todo) {
         // A member may have been revived before, and its dependents may have failed since.
         let is_member = |input: &CompactId| members.contains_key(input);
         self.handled
-            .retain(|handled| !matches!(&handled.motive, Motive::Input(input) if is_member(input)));
-        for (&task, member) in &members {
-            self.handled.insert(RetryCandidate { task, motive: member.motive });
-            self.revived.insert(task);
-        }
-
-        // A dependent may have failed after its range was listed. From now on, none can.
+            .retain(|(_, motive)| !matches!(motive, Motive::Input(input) if is_member(input)));
         for (task, member) in members {
-            todo.extend(self.dependents(task, member.dependents).await?);
+            self.handled.insert((task, member.motive));
+            self.revived.insert(task);
+            // A dependent may have failed after its range was listed. From now on, none can.
+            if let Some(range) = member.dependents {
+                self.inputs.insert(task);
+                todo.ranges.push(range);
+            }
         }
-        Ok(())
     }
 
     /// Removes the members that still have their dead letter, after a reply was lost.
@@ -352,20 +367,20 @@ impl<'a> Retry<'a> {
     /// Collects `todo` and the tasks that have failed because of them, until a multi is full.
     async fn plan(
         &mut self,
-        mut todo: VecDeque<RetryCandidate>,
+        mut todo: Todo,
         latest: &LatestTasks<'_>,
     ) -> Result<RevivalBatch, Error> {
         let client = self.client;
         let layout = self.layout;
         let mut batch = RevivalBatch::default();
         let mut exclusion = Exclusion::new(client, layout, latest);
-        while !todo.is_empty() {
+        while self.refill(&mut todo).await? {
             let creator = layout.creator(client).await?;
-            let mut found = self.read_next(&mut todo, &batch).await?;
-            let letters: Vec<_> = found.iter().map(|(_, letter)| letter).collect();
+            let mut found = self.read_next(&mut todo.candidates, &batch).await?;
+            let letters: Vec<_> = found.iter().map(|found| &found.letter).collect();
             for admission in exclusion.admit(&letters).await? {
-                let Some((candidate, letter)) = found.pop_front() else { break };
-                let RetryCandidate { task, motive } = candidate;
+                let Some(Found { candidate, motive, letter }) = found.pop_front() else { break };
+                let task = candidate.task;
                 let Reservation { mut ops, key } = match admission {
                     Ok(reservation) => reservation,
                     Err(reason) => {
@@ -386,8 +401,9 @@ impl<'a> Retry<'a> {
                 // are still revived before their dependents.
                 batch.bytes += ops.iter().map(|op| client.multi_op_size(op)).sum::<usize>();
                 if !batch.members.is_empty() && batch.bytes > max_batch_bytes(client) {
-                    let unused = found.into_iter().map(|(candidate, _)| candidate);
-                    let rest = [candidate].into_iter().chain(unused).chain(todo).collect();
+                    let unused = found.into_iter().map(|found| found.candidate);
+                    let candidates = [candidate].into_iter().chain(unused).chain(todo.candidates);
+                    let rest = Todo { candidates: candidates.collect(), ranges: todo.ranges };
                     return Ok(RevivalBatch { rest, ..batch });
                 }
 
@@ -396,23 +412,32 @@ impl<'a> Retry<'a> {
                 let czxid = letter.stat.czxid;
                 let dependents = letter.head.dependents;
                 batch.members.insert(task, Revival { motive, czxid, dependents });
-                todo.extend(self.dependents(task, dependents).await?);
+                todo.ranges.extend(dependents);
             }
         }
         Ok(batch)
     }
 
-    /// Takes some candidates from `todo`, and returns those that apply with their dead letters.
+    /// Lists the ranges of `todo` if it has no candidates. Returns `true` if it then has any.
+    async fn refill(&self, todo: &mut Todo) -> Result<bool, Error> {
+        if todo.candidates.is_empty() && !is_planted(self.client, Failpoint::RetryAlone) {
+            let ranges = std::mem::take(&mut todo.ranges);
+            let tasks = list_ranges(self.client, self.layout, ranges).await?;
+            let candidate = |task| RetryCandidate { task, origin: None };
+            todo.candidates.extend(tasks.into_iter().map(candidate));
+        }
+        Ok(!todo.candidates.is_empty())
+    }
+
+    /// Takes some of `candidates`, and returns those that are to be revived.
     async fn read_next(
         &self,
-        todo: &mut VecDeque<RetryCandidate>,
+        candidates: &mut VecDeque<RetryCandidate>,
         batch: &RevivalBatch,
-    ) -> Result<VecDeque<(RetryCandidate, DeadTask)>, Error> {
-        let count = todo.len().min(window(self.client, MAX_IN_FLIGHT));
-        let mut candidates: Vec<_> = todo.drain(..count).collect();
-        candidates.retain(|candidate| {
-            !self.handled.contains(candidate) && !batch.members.contains_key(&candidate.task)
-        });
+    ) -> Result<VecDeque<Found>, Error> {
+        let count = candidates.len().min(window(self.client, MAX_IN_FLIGHT));
+        let mut candidates: Vec<_> = candidates.drain(..count).collect();
+        candidates.retain(|candidate| !batch.members.contains_key(&candidate.task));
         let mut reads = Vec::with_capacity(count);
         for RetryCandidate { task, .. } in &candidates {
             reads.push(read_dead(self.client, self.layout, task.expand()));
@@ -421,19 +446,31 @@ impl<'a> Retry<'a> {
         let mut found = VecDeque::new();
         let mut seen = BTreeSet::new();
         for (candidate, letter) in candidates.into_iter().zip(try_join_all(reads).await?) {
-            let RetryCandidate { task, motive } = candidate;
-            let applies = |letter: &DeadTask| match motive {
-                // Another czxid means that the task has been retried and has failed again.
-                Motive::Origin(origin) => letter.stat.czxid == origin.czxid,
-                Motive::Input(input) => letter.head.failed_input == Some(input),
-            };
-            if let Some(letter) = letter.filter(applies)
-                && seen.insert(task)
+            if let Some(letter) = letter
+                && let Some(motive) = self.motive(candidate, &letter, batch)
+                && !self.handled.contains(&(candidate.task, motive))
+                && seen.insert(candidate.task)
             {
-                found.push_back((candidate, letter));
+                found.push_back(Found { candidate, motive, letter });
             }
         }
         Ok(found)
+    }
+
+    /// Returns the reason to revive a candidate that has the dead letter `letter`, if there is one.
+    fn motive(
+        &self,
+        candidate: RetryCandidate,
+        letter: &DeadTask,
+        batch: &RevivalBatch,
+    ) -> Option<Motive> {
+        if let Some(origin) = candidate.origin {
+            // Another czxid means that the task has been retried and has failed again.
+            return (letter.stat.czxid == origin.czxid).then_some(Motive::Origin(origin));
+        }
+        let input = letter.head.failed_input?;
+        let is_revived = self.inputs.contains(&input) || batch.members.contains_key(&input);
+        is_revived.then_some(Motive::Input(input))
     }
 
     async fn revived_head(&self, letter: &DeadTask, motive: Motive) -> TaskHead {
@@ -446,34 +483,6 @@ impl<'a> Retry<'a> {
         let mut head = letter.retry_head(drops_output, now(self.client));
         head.options.key_limit.take_if(|_| planted(Failpoint::RetryDropsLimit));
         head
-    }
-
-    /// Returns the tasks in `range` that may have failed because of `input`.
-    async fn dependents(
-        &self,
-        input: CompactId,
-        range: Option<[CompactId; 2]>,
-    ) -> Result<Vec<RetryCandidate>, Error> {
-        let Some([first, last]) = range else { return Ok(Vec::new()) };
-        if is_planted(self.client, Failpoint::RetryAlone) {
-            return Ok(Vec::new());
-        }
-        let mut tasks = vec![first];
-        if first != last {
-            // In a bulk retry, full pages would list the same dead letters for every input.
-            let span = last.expand().sequence().saturating_sub(first.expand().sequence());
-            let page_len = u16::try_from(span).unwrap_or(u16::MAX).clamp(1, FULL_PAGE);
-            let listing = Listing::ascending(self.layout.dead(), page_len);
-            let mut listing = listing.after(Some(&first.expand()));
-            while tasks.last() < Some(&last)
-                && let Some(page) = listing.next_ids(self.client).await?
-            {
-                tasks.extend(page.iter().filter_map(CompactId::of));
-            }
-        }
-        let tasks = tasks.into_iter().filter(|task| *task <= last);
-        let candidates = tasks.map(|task| RetryCandidate { task, motive: Motive::Input(input) });
-        Ok(candidates.filter(|candidate| !self.handled.contains(candidate)).collect())
     }
 }
 
