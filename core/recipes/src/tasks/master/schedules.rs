@@ -1,5 +1,6 @@
 //! Submits scheduled tasks when they are due. This runs in the leading master.
 
+mod clock_steps;
 pub(crate) mod set_back;
 
 use std::collections::BTreeSet;
@@ -10,8 +11,8 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Watch};
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::base::bulk;
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -19,6 +20,7 @@ use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, wait_for_watch};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
+use crate::tasks::master::schedules::clock_steps::ClockSteps;
 use crate::tasks::master::schedules::set_back::{Continuation, SetBack};
 use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::model::schedule::definition::Overlap;
@@ -30,6 +32,13 @@ use crate::tasks::operations::overlap::{LatestTasks, submission_id};
 use crate::tasks::operations::submission::{Admission, Enclosed};
 use crate::tasks::record::TaskHead;
 
+/// The maximum number of schedules that are read or written concurrently.
+const MAX_IN_FLIGHT: usize = 256;
+
+/// The shortest time between two listings, for each schedule. A listing takes about a twentieth of
+/// that, so a program that keeps adding schedules cannot keep the master busy.
+const LISTING_INTERVAL: Duration = Duration::from_micros(20);
+
 /// Submits the tasks of all schedules, using one multi for each due time.
 pub(crate) struct Submitter<'a> {
     client: &'a Client,
@@ -37,8 +46,11 @@ pub(crate) struct Submitter<'a> {
     /// The operation that checks that this master still leads.
     check: MultiOp,
     clock: &'a ClockPoller,
+    steps: ClockSteps,
     latest: LatestTasks<'a>,
     admission: Mutex<Admission>,
+    /// Has a permit for each schedule that may have requests in flight.
+    window: Semaphore,
 }
 
 /// The reason why the submitter stopped following one version of a schedule.
@@ -60,7 +72,9 @@ impl<'a> Submitter<'a> {
     ) -> Submitter<'a> {
         let latest = LatestTasks::new(client, layout);
         let admission = Mutex::default();
-        Submitter { client, layout, check, clock, latest, admission }
+        let steps = ClockSteps::new();
+        let window = Semaphore::new(bulk::window(client, MAX_IN_FLIGHT));
+        Submitter { client, layout, check, clock, steps, latest, admission, window }
     }
 
     /// Follows all schedules until the future is dropped, which is safe at any time.
@@ -68,10 +82,19 @@ impl<'a> Submitter<'a> {
     /// This method reports no errors. The leader loop detects and reports the loss of the session
     /// or of leadership.
     pub(crate) async fn run(&self) -> Infallible {
+        tokio::select! {
+            biased;
+            never = self.steps.run(self.clock.subscribe()) => never,
+            never = self.follow_all() => never,
+        }
+    }
+
+    async fn follow_all(&self) -> Infallible {
         let mut followed = BTreeSet::new();
         let mut following = FuturesUnordered::new();
         loop {
             let (names, watch) = self.retry_forever(|| self.names()).await;
+            let next_listing = Instant::now() + LISTING_INTERVAL * names.len() as u32;
             for name in names {
                 if followed.insert(name.clone()) {
                     following.push(self.follow(name));
@@ -84,6 +107,15 @@ impl<'a> Submitter<'a> {
                 // The removed schedule may have been added again, so list the names again.
                 Some(name) = following.next() => {
                     followed.remove(&name);
+                }
+            }
+            while Instant::now() < next_listing {
+                tokio::select! {
+                    biased;
+                    () = sleep_until(next_listing) => {}
+                    Some(name) = following.next() => {
+                        followed.remove(&name);
+                    }
                 }
             }
         }
@@ -140,6 +172,7 @@ impl<'a> Submitter<'a> {
     /// schedule changes. `previous` is the result of the previous call.
     async fn poll_schedule(&self, name: &str, previous: Change) -> Result<Change, Error> {
         let path = self.layout.schedule(name);
+        let permit = self.window.acquire().await;
         let (Some(stat), watch) = self.client.exists_watch(&path).await? else {
             return Ok(Change::Removed);
         };
@@ -151,6 +184,7 @@ impl<'a> Submitter<'a> {
             Ok(record) => record,
             Err(reason) => {
                 tracing::warn!(name, reason, "invalid schedule; no tasks are submitted for it");
+                drop(permit);
                 return change.await.map(|()| Change::Modified);
             }
         };
@@ -159,6 +193,7 @@ impl<'a> Submitter<'a> {
             // The schedule may have been written after a step of the clock that we have not seen.
             refresh_server_time(self.client, self.layout).await;
         }
+        drop(permit);
 
         let due = tokio::select! {
             biased;
@@ -166,6 +201,7 @@ impl<'a> Submitter<'a> {
             due = self.wait_until_due(name, &mut record, stat.mtime) => due?,
         };
 
+        let _permit = self.window.acquire().await;
         // Each due time writes the schedule once, which advances its version by one.
         for (count, due) in (0..).zip(due) {
             let version = stat.version.wrapping_add(count);
@@ -192,7 +228,6 @@ impl<'a> Submitter<'a> {
         record: &mut ScheduleRecord,
         written_ms: i64,
     ) -> Result<Vec<i64>, Error> {
-        let mut readings = self.clock.subscribe();
         let mut set_back = SetBack::new(record, written_ms, now(self.client), Instant::now())?;
         loop {
             let planned_ms = now(self.client);
@@ -224,11 +259,11 @@ impl<'a> Submitter<'a> {
 
                 let remaining = Duration::from_millis(next.abs_diff(now_ms));
                 let wait = set_back
-                    .next_check(Instant::now())
+                    .next_check(now_ms, Instant::now())
                     .map_or(remaining, |wait| wait.min(remaining));
                 tokio::select! {
                     biased;
-                    _ = readings.next(true) => {}
+                    () = self.steps.wait(now_ms) => {}
                     () = sleep(wait) => {}
                 }
             }

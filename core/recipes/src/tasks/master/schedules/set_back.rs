@@ -56,9 +56,12 @@ impl SetBack {
         Ok(SetBack { times, reached_ms: record.reached_ms(), elapsed, first_due: None })
     }
 
-    /// Returns the time until an interval has elapsed, if that is still ahead.
-    pub(crate) fn next_check(&self, now: Instant) -> Option<Duration> {
-        self.elapsed.filter(|at| *at > now).map(|at| at - now)
+    /// Returns the time after which the schedule may continue without a further step of the clock.
+    pub(crate) fn next_check(&self, now_ms: i64, now: Instant) -> Option<Duration> {
+        match self.first_due {
+            Some(due) => Some(Duration::from_millis(due.abs_diff(now_ms))),
+            None => self.elapsed.filter(|at| *at > now).map(|at| at - now),
+        }
     }
 
     /// Returns how the schedule continues, or `None` if it keeps waiting.
@@ -109,10 +112,10 @@ mod tests {
     fn interval_continues_on_elapsed_time() {
         let start = Instant::now();
         let mut interval = follow(r#""every_ms":5000"#, start);
-        assert_eq!(interval.next_check(start + SECOND), Some(4 * SECOND));
+        assert_eq!(interval.next_check(LAST, start + SECOND), Some(4 * SECOND));
         assert_eq!(interval.poll(LAST - HOUR_MS, start + 4 * SECOND), None);
         let elapsed = start + 5 * SECOND;
-        assert_eq!(interval.next_check(elapsed), None);
+        assert_eq!(interval.next_check(LAST, elapsed), None);
         assert_eq!(interval.poll(LAST + 4_990, elapsed), None, "the clock is not behind");
         assert_eq!(interval.poll(LAST - HOUR_MS, elapsed), Some(Continuation::Early));
         let now_ms = LAST - 4 * HOUR_MS;
@@ -129,6 +132,7 @@ mod tests {
             assert_eq!(hourly.poll(LAST + now_ms, now), None, "{now_ms}");
         }
         let due = LAST - 5 * HOUR_MS;
+        assert_eq!(hourly.next_check(due - 1_000, now), Some(SECOND));
         assert_eq!(hourly.poll(due + 900, now), Some(Continuation::Restart { since: due, due }));
     }
 }
