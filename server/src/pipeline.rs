@@ -164,8 +164,12 @@ impl Pipeline {
         }
         while !self.may_stop() {
             // Messages that arrived during the disk write form the next batch.
+            let was_stopping = self.is_stopping();
             self.drain_inbox()?;
-            let waiting = timeout_at(self.next_wake(), poll_fn(|context| self.poll_work(context)));
+            // No further message announces a stop that has just been taken from the inbox.
+            let wake =
+                if self.is_stopping() == was_stopping { self.next_wake() } else { Instant::now() };
+            let waiting = timeout_at(wake, poll_fn(|context| self.poll_work(context)));
             waiting.await.unwrap_or(Ok(()))?;
             self.block_if_sync_hangs()?;
 

@@ -117,9 +117,14 @@ impl Pipeline {
         }
     }
 
+    /// Returns `true` if a shutdown was requested.
+    pub(super) fn is_stopping(&self) -> bool {
+        self.handover.shutdown.is_some()
+    }
+
     /// Returns `true` if a shutdown was requested and has either completed or timed out.
     pub(super) fn may_stop(&mut self) -> bool {
-        if self.handover.shutdown.is_none() {
+        if !self.is_stopping() {
             return false;
         }
         let oldest = self.queue.oldest();
