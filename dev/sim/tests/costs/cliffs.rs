@@ -9,7 +9,8 @@ use pinfold_client::{Acl, CreateMode, ErrorCode, ErrorKind};
 use pinfold_recipes::internal::AppHost;
 use pinfold_recipes::internal::inspect::JobReader;
 use pinfold_recipes::{
-    Assignment, Overlap, RetryOutcome, ScheduleDefinition, Schedules, TaskId, TaskOptions,
+    Assignment, Overlap, PurgeOptions, RetryOutcome, ScheduleDefinition, Schedules, TaskId,
+    TaskOptions,
 };
 use tokio::time::{Instant, sleep};
 
@@ -137,5 +138,78 @@ fn large_backlog_is_counted_while_it_is_listed() {
         let round_trips = round_trips(start.elapsed());
         assert_eq!(serde_json::json!(counts)["waiting"], BACKLOG);
         assert!(round_trips <= 50, "the counts took {round_trips} round trips");
+    });
+}
+
+#[test]
+fn retry_reads_the_dependents_of_all_inputs_together() {
+    const INPUTS: usize = 300;
+    simulate(async {
+        let scene = Scene::start(Extensions::With, Situation::Busy).await;
+        let queue = &scene.queue;
+        let inputs = queue.submit_batch_with(vec![(payload(0), unserved()); INPUTS]).await.unwrap();
+        // The two dependents of each input are far apart, so the ranges between them overlap.
+        for _ in 0..2 {
+            let stage = inputs.iter().map(|input| (payload(0), unserved().after([input])));
+            queue.submit_batch_with(stage.collect()).await.unwrap();
+        }
+        let worker = scene.spawn_worker();
+        join_all(inputs.iter().map(|input| queue.cancel(input, ""))).await;
+        while queue.counts().await.unwrap().dead < 3 * INPUTS as u64 {}
+        worker.stop().await;
+
+        scene.take_traffic();
+        queue.retry_many(&inputs).await;
+        let requests = scene.take_traffic().requests;
+        assert_eq!(queue.counts().await.unwrap().dead, 0);
+        assert!(requests < 20 * INPUTS as u64, "the retry took {requests} requests");
+    });
+}
+
+#[test]
+fn purge_of_a_backlog_takes_few_round_trips() {
+    simulate(async {
+        let scene = Scene::start(Extensions::With, Situation::Backlog(3_000)).await;
+        let start = Instant::now();
+        assert_eq!(scene.queue.purge(&PurgeOptions::new()).await.unwrap(), 3_000);
+        let round_trips = round_trips(start.elapsed());
+        assert!(round_trips <= 20, "the purge took {round_trips} round trips");
+    });
+}
+
+#[test]
+fn existing_keys_of_a_batch_are_examined_together() {
+    simulate(async {
+        let scene = Scene::start(Extensions::With, Situation::Busy).await;
+        let job = |number: u32| (payload(100), unserved().key(number.to_string()));
+        let batch = Vec::from_iter((0..3_000).map(job));
+        let jobs = scene.queue.submit_batch_with(batch.clone()).await.unwrap();
+
+        let start = Instant::now();
+        assert_eq!(scene.queue.submit_batch_with(batch).await.unwrap(), jobs);
+        let round_trips = round_trips(start.elapsed());
+        assert!(round_trips <= 30, "the submit took {round_trips} round trips");
+    });
+}
+
+#[test]
+fn due_schedule_runs_beside_more_idle_ones_than_the_client_allows_requests() {
+    simulate(async {
+        let scene = Scene::start(Extensions::With, Situation::Busy).await;
+        let schedules = Schedules::new(scene.client.clone(), ROOT);
+        let add = async |name: String, seconds| {
+            let definition = ScheduleDefinition::every(name, Duration::from_secs(seconds));
+            schedules.add(&definition.options(served())).await.unwrap();
+        };
+        let idle = Vec::from_iter(0..scene.client.options().in_flight_limit + 1_000);
+        for numbers in idle.chunks(1_000) {
+            join_all(numbers.iter().map(|number| add(format!("idle-{number}"), 100_000))).await;
+        }
+        add("soon".to_owned(), 1).await;
+
+        let started = scene.starts.notified();
+        let worker = scene.spawn_worker();
+        tokio::time::timeout(Duration::from_secs(60), started).await.unwrap();
+        worker.stop().await;
     });
 }

@@ -61,8 +61,6 @@ use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum number of tasks that one request creates.
 const MAX_TASKS_PER_REQUEST: usize = 64;
-/// The maximum number of used keys that are examined concurrently.
-const MAX_KEYS_IN_FLIGHT: usize = 128;
 /// The number of guarded keys at which a submission writes them before it examines further ones.
 const MAX_KEYS_PER_STEP: usize = 512;
 /// The approximate number of requests in flight while one key is examined.
@@ -433,7 +431,7 @@ impl<'a> Submission<'a> {
             let policy = policies.get(index).copied().unwrap_or_default();
             Duplicate { client, layout, head, payload, policy }.resolve(&holders[&index])
         };
-        let requests = window(client, MAX_KEYS_IN_FLIGHT * REQUESTS_PER_KEY);
+        let requests = window(client, MAX_KEYS_PER_STEP * REQUESTS_PER_KEY);
         let mut resolutions =
             stream::iter(indices).map(resolve).buffered(requests.div_ceil(REQUESTS_PER_KEY));
 

@@ -39,8 +39,9 @@ use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::{Mark, Sequel};
 use crate::tasks::record::{TaskHead, TaskId};
 
-/// The maximum number of tasks that are read or deleted concurrently.
-const MAX_IN_FLIGHT: usize = 128;
+/// The maximum number of tasks that are read or deleted concurrently. The tasks of a whole page
+/// then share their record as discarded. Their reads are paced by their size.
+const MAX_IN_FLIGHT: usize = FULL_PAGE as usize;
 
 /// The reason that the handler of a purged task receives.
 const PURGED: &str = "the task was deleted";
