@@ -292,3 +292,16 @@ async fn release_in_an_outage_returns_when_the_other_items_are_lost() {
     member.release("item-00").await.unwrap();
     while !matches!(member.next().await.unwrap(), PartitionEvent::Lost { .. }) {}
 }
+
+#[tokio::test]
+async fn longest_item_is_claimed_and_a_longer_one_is_refused() {
+    let fixture = Fixture::start();
+    let client = fixture.client().await;
+    let path = fixture.root("long");
+    let longest = "x".repeat(client.options().max_request / 16);
+
+    let refused = Partitioner::start(&client, &path, "a", [format!("{longest}x")], 1).await;
+    assert!(refused.unwrap_err().message().starts_with("an item has 65536 bytes"));
+    let member = Partitioner::start(&client, &path, "a", [longest], 1).await.unwrap();
+    process_events(&member, |held| held == 1).await;
+}
