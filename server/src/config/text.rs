@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use pinfold_proto::internal::decode_text;
+use pinfold_system::internal::read_settings_file;
 
 /// Reads a file and decodes it as text.
 ///
@@ -11,7 +12,7 @@ use pinfold_proto::internal::decode_text;
 ///
 /// Returns an error if the file cannot be read.
 pub(crate) fn read(path: &Path) -> io::Result<String> {
-    Ok(decode(&std::fs::read(path)?))
+    Ok(decode(&read_settings_file(path)?))
 }
 
 /// Decodes `bytes` as UTF-16 if they start with a byte order mark, and as UTF-8 otherwise. Invalid

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use pinfold_system::internal::shown_path;
+use pinfold_system::internal::{read_settings_file, shown_path};
 
 use crate::{Error, ErrorKind, Tls};
 
@@ -59,7 +59,7 @@ impl Files {
 
 impl File {
     fn read(option: &'static str, name: &Path) -> Result<File, Error> {
-        let bytes = std::fs::read(name).map_err(|error| file_error(option, name, error))?;
+        let bytes = read_settings_file(name).map_err(|error| file_error(option, name, error))?;
         let is_descriptor =
             ["/dev/fd", "/dev/stdin", "/proc"].iter().any(|prefix| name.starts_with(prefix));
         let path = std::path::absolute(name).ok().filter(|path| path.is_file() && !is_descriptor);

@@ -2,12 +2,12 @@
 //!
 //! An error is a message, to which the caller adds the name of the flag or variable.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
 use pinfold_proto::internal::decode_text;
+use pinfold_system::internal::read_settings_file;
 
 use crate::{Acl, Perms};
 
@@ -22,9 +22,6 @@ pub const PERMISSION_LETTERS: [(i32, char); 5] = [
 
 /// ZooKeeper's built-in schemes. After a comma, each of them starts another ACL entry.
 const SCHEMES: [&str; 6] = ["world", "auth", "digest", "ip", "x509", "sasl"];
-
-/// The maximum size of a file of hosts or credentials, in bytes.
-const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Returns the connect string in `text`. `@FILE` stands for the servers on the lines of a file.
 ///
@@ -112,12 +109,7 @@ fn acl_entry(entry: &str) -> Option<Acl> {
 /// Returns the non-empty lines of `file`, trimmed.
 fn read_lines(file: &Path) -> Result<Vec<String>, String> {
     let read = || {
-        let mut bytes = Vec::new();
-        File::open(file)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 > MAX_FILE_BYTES {
-            let message = format!("the file exceeds the limit of {MAX_FILE_BYTES} bytes");
-            return Err(io::Error::other(message));
-        }
+        let bytes = read_settings_file(file)?;
         decode_text(&bytes).ok_or_else(|| io::Error::other("the file is not valid UTF-8"))
     };
     let text = read().map_err(|error| format!("cannot read {}: {error}", file.display()))?;

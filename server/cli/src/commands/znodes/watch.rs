@@ -65,7 +65,8 @@ async fn report_changes(arguments: &Watch, client: &Client, path: &str) -> Resul
                 (from_fn(|| watch.try_next()).collect(), is_connected)
             }
             first = watch.next() => {
-                let ready = once(first.ok_or_else(session_ended)?).chain(from_fn(|| watch.try_next()));
+                let first = first.ok_or_else(session_ended)?;
+                let ready = once(first).chain(from_fn(|| watch.try_next()));
                 (ready.take(EVENTS_PER_WRITE).collect(), false)
             }
         };

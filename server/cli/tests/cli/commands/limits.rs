@@ -41,8 +41,8 @@ fn endless_input_is_refused_at_the_limit() {
         (&["queue", "submit", "/q", "--lines"], "line 1: the payload exceeds the limit of 1000000"),
         (&["import", "/a"], "line 1: the line exceeds the limit of 8388608 bytes"),
         (&["shell"], "the line exceeds the limit of 1048575 bytes"),
-        (&["ls", "/", "--auth-file", "/dev/zero"], "exceeds the limit of 1048576 bytes"),
-        (&["ls", "/", "--hosts", "@/dev/zero"], "exceeds the limit of 1048576 bytes"),
+        (&["ls", "/", "--auth-file", "/dev/zero"], "exceeds the limit of 16777216 bytes"),
+        (&["ls", "/", "--hosts", "@/dev/zero"], "exceeds the limit of 16777216 bytes"),
     ] {
         let output = run_capped(&server, args, endless());
         assert_eq!(output.status.code(), Some(125), "{args:?}: {output:?}");
