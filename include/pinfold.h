@@ -988,8 +988,9 @@ typedef struct pinfold_client_options_t {
     uint32_t host_silence_ms;
     /**
      * The ACL of every znode that a recipe creates, and of every create that passes no ACL. If
-     * unset, the znodes of a task queue get the queue's ACL, and other znodes grant all
-     * permissions to everyone. NULL leaves it unset.
+     * unset, the znodes of a task queue get the queue's ACL. The other znodes of a client with
+     * credentials inherit the ACL of a parent that restricts who may create children. The rest
+     * grant all permissions to everyone. NULL leaves it unset.
      */
     const pinfold_acl_t *default_acl;
     /** The number of elements in `default_acl`. */

@@ -808,8 +808,9 @@ export interface ClientOptions {
   hostSilenceMs?: number | undefined;
   /**
    * The ACL of every znode that a recipe creates, and of every create that passes no ACL. If unset,
-   * the znodes of a task queue get the queue's ACL, and other znodes grant all permissions to
-   * everyone. Default: null.
+   * the znodes of a task queue get the queue's ACL. The other znodes of a client with credentials
+   * inherit the ACL of a parent that restricts who may create children. The rest grant all
+   * permissions to everyone. Default: null.
    */
   defaultAcl?: readonly Acl[] | null | undefined;
   /**

@@ -153,7 +153,7 @@ CLIENT_OPTIONS: dict[str, str] = {
     "sasl_password": "The password for `sasl_user`.",
     "renew_session": "Whether to open a new session automatically when the session expires, instead of failing every later call. Watches carry over to the new session, but ephemeral znodes do not. Use this for clients that read and write data and do not create ephemeral znodes directly.",
     "host_silence_ms": "How long the application may be unresponsive, in milliseconds. If the event loop does not run or no callback returns within this time, the client abandons its session so that other clients can acquire its locks, leadership and jobs. 0 disables the check.",
-    "default_acl": "The ACL of every znode that a recipe creates, and of every create that passes no ACL. If unset, the znodes of a task queue get the queue's ACL, and other znodes grant all permissions to everyone.",
+    "default_acl": "The ACL of every znode that a recipe creates, and of every create that passes no ACL. If unset, the znodes of a task queue get the queue's ACL. The other znodes of a client with credentials inherit the ACL of a parent that restricts who may create children. The rest grant all permissions to everyone.",
     "max_request_bytes": "The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The limit on payloads and results is 48,575 bytes lower. A higher value does not raise an App's limit on arguments in Python, or on results in Python and Node.",
     "unread_event_limit": "The maximum number of events that wait in one iterator, or for the client's callbacks. An event counts once more for every 1,024 bytes of its path and data. At the limit, a persistent watch is removed, and an iterator ends with `NO_WATCHER`. Must be at least 16.",
 }

@@ -89,8 +89,9 @@ pub struct pinfold_client_options_t {
     /// clients can acquire its locks, leadership and jobs. 0 disables the check. Defaults to 0.
     pub host_silence_ms: u32,
     /// The ACL of every znode that a recipe creates, and of every create that passes no ACL. If
-    /// unset, the znodes of a task queue get the queue's ACL, and other znodes grant all
-    /// permissions to everyone. NULL leaves it unset.
+    /// unset, the znodes of a task queue get the queue's ACL. The other znodes of a client with
+    /// credentials inherit the ACL of a parent that restricts who may create children. The rest
+    /// grant all permissions to everyone. NULL leaves it unset.
     pub default_acl: *const pinfold_acl_t,
     /// The number of elements in `default_acl`.
     pub default_acl_count: usize,

@@ -583,8 +583,9 @@ public class ClientOptions internal constructor() {
 
     /**
      * The ACL of every znode that a recipe creates, and of every create that passes no ACL. If
-     * unset, the znodes of a task queue get the queue's ACL, and other znodes grant all permissions
-     * to everyone.
+     * unset, the znodes of a task queue get the queue's ACL. The other znodes of a client with
+     * credentials inherit the ACL of a parent that restricts who may create children. The rest
+     * grant all permissions to everyone.
      */
     public var defaultAcl: List<Acl>? = null
 
