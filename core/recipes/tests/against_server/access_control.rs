@@ -197,8 +197,8 @@ async fn clients_without_a_default_acl_give_every_znode_the_acl_of_the_queue() {
 
     let _handles = use_task_recipes(app, &clients[1], &clients[2]).await;
 
-    // The application's own znodes keep the client's default.
-    ensure_path(app, "/team/jobs/own").await.unwrap();
+    // The first event that the outsider receives must be that of this open znode.
+    app.create("/team/jobs/own", "", CreateMode::Persistent, &Acl::open_unsafe()).await.unwrap();
     assert_eq!(leaked.next().await.unwrap().path, "/team/jobs/own");
 }
 
