@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use pinfold_client::{Acl, Client, CreateMode, ErrorCode};
+use pinfold_client::internal::has_default_acl;
+use pinfold_client::{Acl, Client, CreateMode, ErrorCode, Perms};
+use pinfold_state::acl::allows;
 use serde_json::json;
 
 use super::{Target, write_stdout};
@@ -143,9 +145,20 @@ fn ignore_no_node(result: Result<(), pinfold_client::Error>) -> Result<(), Failu
 async fn create(client: &Client, path: &str, data: &str) -> Result<(), Failure> {
     let acl = Acl::client_default();
     match client.create(path, data.to_owned(), CreateMode::Persistent, &acl).await {
+        Ok(_) if !has_default_acl(client) => make_readable(client, path).await,
         Err(error) if !error.is(ErrorCode::NodeExists) => Err(error.into()),
         _ => Ok(()),
     }
+}
+
+/// Lets everyone read a znode that has inherited a private ACL. A queue that cannot read its quota
+/// leaves no room for its jobs to finish.
+async fn make_readable(client: &Client, path: &str) -> Result<(), Failure> {
+    let (acl, stat) = client.get_acl(path).await?;
+    if !allows(&acl, Perms::READ, &[]) {
+        client.set_acl(path, &[acl, Acl::read_unsafe()].concat(), stat.aversion).await?;
+    }
+    Ok(())
 }
 
 fn print_quota(

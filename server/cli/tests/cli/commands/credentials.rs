@@ -5,7 +5,7 @@ use std::process::Command;
 use pinfold_server::Server;
 use pinfold_testkit::certificates::{Authority, write};
 
-use super::znodes::stderr_of;
+use super::znodes::{stderr_of, stdout_of};
 use super::{pinfold, server, text};
 
 /// Runs a command as a user whose znodes are private, and returns its standard output.
@@ -37,6 +37,19 @@ fn default_acl_applies_to_every_created_znode() {
     assert_eq!(as_alice(&server, &["acl", "/public"]), "world:anyone:r\n");
     let invalid = stderr_of(&server, &["create", "/a", "--default-acl", "alice"]);
     assert!(invalid.contains("--default-acl: invalid ACL entry"), "{invalid}");
+}
+
+#[test]
+fn quota_below_a_private_znode_is_readable_but_not_writable() {
+    let server = server();
+    let operator = "--auth=digest:operator:secret";
+    stdout_of(&server, &["acl", "/zookeeper/quota", "auth::cdrwa", operator]);
+    stdout_of(&server, &["create", "/team"]);
+    stdout_of(&server, &["quota", "/team", "-N", "5", operator]);
+
+    let limits = "/zookeeper/quota/team/zookeeper_limits";
+    assert!(stdout_of(&server, &["get", limits]).contains("countHardLimit=5"));
+    assert!(stderr_of(&server, &["set", limits, ""]).contains("NO_AUTH"));
 }
 
 #[test]
