@@ -110,15 +110,20 @@ async def test_work_that_fails_waits_for_its_own_executor(
             assert isinstance(run.exception(), LookupError)
 
 
-@pytest.mark.parametrize("then", ["return", "raise", "continue"])
+@pytest.mark.parametrize("then", ["return", "raise", "replace", "continue"])
 async def test_call_that_the_work_has_given_up_does_not_block_the_end(
     hosts: str, then: str
 ) -> None:
     async def work(term: Any) -> None:
         call = asyncio.ensure_future(asyncio.to_thread(step, term))
         await eventually(lambda: step.hold)
-        with suppress(*[] if then == "raise" else [asyncio.TimeoutError]):
+        try:
             await asyncio.wait_for(call, 0.01)
+        except asyncio.TimeoutError as error:
+            if then == "raise":
+                raise
+            if then == "replace":
+                raise LookupError from error
         if then == "continue":
             await asyncio.sleep(0.2)
             election.stop()
@@ -126,7 +131,7 @@ async def test_call_that_the_work_has_given_up_does_not_block_the_end(
 
     async with pinfold.asyncio.Client(hosts) as client, blocking_step() as step:
         election = pinfold.asyncio.LeaderElection(client, "/recipe")
-        with suppress(asyncio.TimeoutError):
+        with suppress(asyncio.TimeoutError, LookupError):
             await election.run(work)
         assert await election.leader() is None
 

@@ -31,6 +31,11 @@ _TIMEOUTS = (TimeoutError, asyncio.TimeoutError)
 _current: ContextVar[ExecutorCalls | None] = ContextVar("pinfold_executor_calls", default=None)
 
 
+def _follows_timeout(error: BaseException) -> bool:
+    """Returns ``True`` if ``error`` is a timeout, or was raised in place of one."""
+    return any(isinstance(it, _TIMEOUTS) for it in (error, error.__cause__, error.__context__))
+
+
 class ExecutorCalls:
     """A block of work that ends only when the executor calls that it still wanted have ended."""
 
@@ -56,7 +61,7 @@ class ExecutorCalls:
             return
         _current.reset(self._token)
 
-        has_given_up = self._is_undisturbed() and (error is None or isinstance(error, _TIMEOUTS))
+        has_given_up = self._is_undisturbed() and (error is None or _follows_timeout(error))
         running = [
             call
             for call, result in self._calls.items()
