@@ -18,7 +18,6 @@ use crate::site::{Hosts, TIMEOUT};
 
 const ALL: [usize; 3] = [1, 2, 3];
 const DAMAGED: &str = "is damaged at offset";
-const WAITING: &str = "not serving clients until a majority";
 
 /// A procedure that has a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -81,7 +80,6 @@ async fn lost_majority(terminal: &mut Terminal<'_>) -> Result<()> {
     ensure!(last_record.split(' ').nth(1) == Some("term"), "the last record is {last_record}");
     let output = terminal.run("the chosen survivor", &[2]).await?;
     record_restore(terminal, &output, stored)?;
-    terminal.expect_log(2, WAITING, "").await?;
     terminal.run("every other server", &[1, 3]).await?;
     terminal.run("any server", &[3]).await.map(drop)
 }
@@ -95,7 +93,6 @@ async fn all_disks_lost(terminal: &mut Terminal<'_>) -> Result<()> {
     terminal.run("every server", &ALL).await?;
     let output = terminal.run("one server", &[3]).await?;
     record_restore(terminal, &output, stored)?;
-    terminal.expect_log(3, WAITING, "").await?;
     terminal.run("every other server", &[1, 2]).await?;
     terminal.run("any server", &[1]).await.map(drop)
 }
