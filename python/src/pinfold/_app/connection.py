@@ -222,7 +222,8 @@ class Connection:
         try:
             self._submissions[token] = os.getpid(), threading.get_ident()
             with Pipeline(self.client()) as pipeline:
-                answers = [pipeline._submit(op) for op in ops]  # type: ignore[attr-defined, unused-ignore]
+                submit = pipeline._submit  # type: ignore[attr-defined, unused-ignore]
+                answers = [submit(op) for op in ops]
             for answer in answers:
                 try:
                     results.append(answer.result(time_left()))
