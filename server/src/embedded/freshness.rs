@@ -23,7 +23,7 @@ pub(super) async fn record_freshness(shared: &Shared) {
             let path = shared.config.data_dir.join(IDENTITY_FILE);
             let open = file.take();
             let now = SystemTime::now();
-            // If this fails, the data looks older than it is, and `pinfold backup` says so.
+            // If this fails, `pinfold backup` may report current data as stale.
             let touched = shared.environment.offload(move || touch(&path, open, now)).await;
             file = touched.ok().and_then(Result::ok);
         }

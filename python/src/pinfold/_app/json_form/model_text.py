@@ -22,7 +22,7 @@ from .values import MARK_PREFIX, dump, sort_items
 
 _MARK_PREFIX = MARK_PREFIX.encode()
 _REPLACEMENT = "\N{REPLACEMENT CHARACTER}".encode()
-"""What Pydantic silently writes for a lone surrogate in a key."""
+"""The bytes that Pydantic silently writes for a lone surrogate in a key."""
 
 _EXPONENT = re.compile(rb"e[+-]\d+[,\]}]")
 _WRITING = {"by_alias": False, "round_trip": True, "warnings": False}

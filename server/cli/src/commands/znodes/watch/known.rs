@@ -1,4 +1,4 @@
-//! What `pinfold watch` knows of its znodes, from which it derives the events that it has missed.
+//! Tracks the znodes of `pinfold watch`, so that it can derive the events that it has missed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
