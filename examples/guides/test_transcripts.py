@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -176,6 +177,24 @@ def test_workers_guide_shows_the_log_of_a_worker(
     wait_for(shown_lines, "\n".join(shown.splitlines()[:-1]))
     submit(terminal, "total", "[1, 2]")
     wait_for(shown_lines, shown)
+
+
+@pytest.mark.parametrize("source", ["reviews.py", "reviews.mjs"])
+def test_workers_guide_loads_the_model_once(
+    terminal: Terminal, pinfold_server: pinfold.Server, source: str
+) -> None:
+    [commands] = [sh for sh in blocks(read_guide("jobs/workers.md"), "sh") if "reviews.py" in sh]
+    log = terminal.directory / "workers.log"
+    terminal.paste(f"cd '{ROOT}/examples/guides/jobs'")
+    for command in commands.replace("reviews.py", source).splitlines():
+        terminal.paste(f"{command} >> '{log}' &")
+
+    with closing(pinfold.App("/reviews", hosts=pinfold_server.address)) as app:
+        assert app.remote("thank").submit("Ann").result(PATIENCE_SECONDS) == "Thank you, Ann!"
+        assert log.read_text() == ""
+        jobs = app.remote("classify").submit_many([("good tea",), ("cold tea",)])
+        assert [job.result(PATIENCE_SECONDS) for job in jobs] == ["positive", "negative"]
+    assert log.read_text() == "loading the model\n"
 
 
 def test_backups_guide_shows_a_check_and_a_restore(

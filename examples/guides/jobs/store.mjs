@@ -93,6 +93,12 @@ app.middleware(async (task, next) => {
 });
 // readme]
 
+const shippingCost = app.remote("shippingCost");
+
+export async function quote(price, country) {
+  return total.submit([price, (await shippingCost.submit(country)).output]);
+}
+
 // [readme serializer
 export const calendar = new App("/calendar", {
   serializer: {

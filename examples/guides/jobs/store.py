@@ -105,6 +105,13 @@ def audit(task: pinfold.RunningTask) -> Generator[None, object, None]:
 
 
 # readme]
+shipping_cost = app.remote("shipping_cost")
+
+
+def quote(price: int, country: str) -> pinfold.Job[int]:
+    return total.submit([price, shipping_cost.submit(country).output])
+
+
 # [readme serializer
 pricing = pinfold.App("/pricing", serializer={Fraction: (str, Fraction)})
 

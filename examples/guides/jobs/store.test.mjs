@@ -1,14 +1,31 @@
-// Tests a task of store.mjs in three ways.
+// Tests the tasks of store.mjs in several ways.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { App } from "pinfold";
 import { withApp, withEager, withRecording } from "pinfold/testing";
-import { app, total } from "./store.mjs";
+import { app, quote, total } from "./store.mjs";
 
 // [readme worker
 test(
   "adds the prices on a worker",
   withApp(app, async () => {
     assert.equal(await (await total.submit([1, 2])).result(), 3);
+  }),
+);
+// readme]
+
+// [readme stub
+test(
+  "adds the shipping cost",
+  withApp(app, async () => {
+    const stubs = new App("/store");
+    stubs.task("shippingCost", async (_country) => 5);
+    await stubs.worker();
+    try {
+      assert.equal(await (await quote(20, "NZ")).result(), 25);
+    } finally {
+      await stubs.close();
+    }
   }),
 );
 // readme]

@@ -1,11 +1,11 @@
-"""Tests a task of store.py in four ways. The pinfold package provides the fixtures."""
+"""Tests the tasks of store.py in several ways. The pinfold package provides the fixtures."""
 
 import asyncio
 from collections.abc import Callable
 from typing import Any
 
 import pytest
-from store import app, total
+from store import app, quote, total
 
 import pinfold
 
@@ -28,6 +28,20 @@ def test_total_on_the_same_loop() -> None:
             assert await job.result_async(timeout=30) == 3
 
     asyncio.run(check())
+
+
+# readme]
+# [readme stub
+def test_quote(pinfold_worker: Fixture) -> None:
+    stubs = pinfold.App("/store")
+
+    @stubs.task
+    def shipping_cost(country: str) -> int:
+        return 5
+
+    pinfold_worker(app)
+    pinfold_worker(stubs)
+    assert quote(20, "NZ").result(timeout=30) == 25
 
 
 # readme]
