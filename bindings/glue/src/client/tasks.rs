@@ -13,10 +13,10 @@ impl Client {
     }
 
     /// Returns the details of a task if its handler may be called now.
-    pub fn admit_task(&self, worker: u64, token: i64) -> Option<AttemptDetails> {
+    pub fn admit_task(&self, worker: u64, task: &str, token: i64) -> Option<AttemptDetails> {
         self.check_open().ok()?;
         self.0.inbox.liveness().record_activity();
-        self.0.recipes.admit_task(worker, token)
+        self.0.recipes.admit_task(worker, task, token)
     }
 
     /// Returns `true` if `task` is still assigned to `worker`. See [`Client::holds`] for the

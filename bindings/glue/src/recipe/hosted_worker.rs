@@ -35,7 +35,10 @@ impl WorkerKind {
 pub(super) struct HostedWorker {
     pub(super) kind: WorkerKind,
     pub(super) host: Arc<HostHandle>,
+    /// The handle by which the binding knows the worker.
+    handle: u64,
     inbox: Arc<Inbox>,
+    unread_event_limit: usize,
     /// The value of [`Inbox::responses`] when the worker asked for a probe, until it is answered.
     /// Only the task that forwards the worker's events locks this field.
     probe: tokio::sync::Mutex<Option<u64>>,
@@ -50,6 +53,7 @@ impl Recipe for HostedWorker {
         false
     }
 
+    /// Tasks come in batches, so this method queues their events itself, and returns the others.
     async fn next(&self) -> Option<RecipeEvent> {
         let mut probe = self.probe.lock().await;
         loop {
@@ -60,7 +64,7 @@ impl Recipe for HostedWorker {
                 failed = self.host.next_failure() => return Some(failure_event(failed)),
                 next = self.host.next_handover() => match next? {
                     Handover::Probe => *probe = Some(self.inbox.responses()),
-                    Handover::Event(event) if self.must_wait(&event) => {}
+                    Handover::Tasks(tasks) => self.hand_over(tasks).await,
                     Handover::Event(event) => return Some(self.convert(event)),
                 },
                 Some(()) = response => {
@@ -87,20 +91,34 @@ impl Recipe for HostedWorker {
 }
 
 impl HostedWorker {
-    pub(super) fn new(kind: WorkerKind, inbox: Arc<Inbox>) -> HostedWorker {
+    pub(super) fn new(
+        kind: WorkerKind,
+        handle: u64,
+        inbox: Arc<Inbox>,
+        unread_event_limit: usize,
+    ) -> HostedWorker {
         HostedWorker {
             host: Arc::clone(kind.worker().host()),
             kind,
+            handle,
             inbox,
+            unread_event_limit,
             probe: Default::default(),
         }
     }
 
-    /// Releases a job of an App whose earlier handler is still running, and returns `true`.
-    fn must_wait(&self, event: &WorkerEvent) -> bool {
-        let (WorkerKind::App(_), WorkerEvent::Assigned(task)) = (&self.kind, event) else {
-            return false;
-        };
+    /// Queues the events of `tasks` with one wake-up, and waits until the inbox has room for more.
+    async fn hand_over(&self, mut tasks: Vec<Assignment>) {
+        if matches!(self.kind, WorkerKind::App(_)) && self.host.has_revoked_handlers() {
+            tasks.retain(|task| !self.release_if_overlapping(task));
+        }
+        let events = tasks.into_iter().map(|task| self.convert(WorkerEvent::Assigned(task)));
+        self.inbox.push_all(self.handle, events.collect());
+        self.inbox.wait_for_room(self.unread_event_limit).await;
+    }
+
+    /// Releases a job whose earlier handler is still running, and returns `true`.
+    fn release_if_overlapping(&self, task: &Assignment) -> bool {
         let must_wait = self.host.must_wait(&task.task);
         if must_wait {
             // The first poll starts the release, which then continues in the background.

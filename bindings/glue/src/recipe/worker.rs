@@ -70,7 +70,8 @@ impl Recipes {
 
     fn register_worker(&self, ticket: u64, kind: WorkerKind) -> Value {
         self.services.add::<HostedWorker>(ticket);
-        self.register(ticket, HostedWorker::new(kind, self.inbox.clone()));
+        let limit = self.session.options().unread_event_limit;
+        self.register(ticket, HostedWorker::new(kind, ticket, self.inbox.clone(), limit));
         Value::Recipe(ticket)
     }
 
@@ -133,8 +134,9 @@ impl Recipes {
     }
 
     /// Returns the details of the task of an `Assigned` event, if the host may run it now.
-    pub(crate) fn admit_task(&self, worker: u64, token: i64) -> Option<AttemptDetails> {
-        self.inspect_worker(worker, |hosted| hosted.host.admit(token))?
+    pub(crate) fn admit_task(&self, worker: u64, task: &str, token: i64) -> Option<AttemptDetails> {
+        let task = task_id(task).ok()?;
+        self.inspect_worker(worker, |hosted| hosted.host.admit(&task, token))?
     }
 
     /// Starts to commit the result of a task, unless the worker has lost the task or has stopped.

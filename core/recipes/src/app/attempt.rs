@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::error::Error as StdError;
+use std::hash::Hash;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
@@ -233,24 +234,30 @@ impl Cancellation {
     }
 }
 
-/// The unfinished attempts of a worker, each under a number that the worker chooses.
-#[derive(Clone, Default)]
-pub(super) struct Attempts(watch::Sender<HashMap<u64, Arc<Cancellation>>>);
+/// The unfinished attempts of a worker, each under a key that the worker chooses.
+#[derive(Clone)]
+pub(super) struct Attempts<K>(watch::Sender<HashMap<K, Arc<Cancellation>>>);
 
-impl Attempts {
-    pub(super) fn insert(&self, key: u64) -> Arc<Cancellation> {
+impl<K> Default for Attempts<K> {
+    fn default() -> Attempts<K> {
+        Attempts(watch::Sender::default())
+    }
+}
+
+impl<K: Eq + Hash> Attempts<K> {
+    pub(super) fn insert(&self, key: K) -> Arc<Cancellation> {
         let cancellation = Arc::<Cancellation>::default();
         self.0.send_if_modified(|all| all.insert(key, cancellation.clone()).is_some());
         cancellation
     }
 
-    pub(super) fn remove(&self, key: u64) {
-        self.0.send_if_modified(|all| all.remove(&key).is_some() && all.is_empty());
+    pub(super) fn remove(&self, key: &K) {
+        self.0.send_if_modified(|all| all.remove(key).is_some() && all.is_empty());
     }
 
     /// Cancels an attempt. Returns `false` if it has finished.
-    pub(super) fn cancel(&self, key: u64) -> bool {
-        self.0.borrow().get(&key).inspect(|cancellation| cancellation.set()).is_some()
+    pub(super) fn cancel(&self, key: &K) -> bool {
+        self.0.borrow().get(key).inspect(|cancellation| cancellation.set()).is_some()
     }
 
     pub(super) fn cancel_all(&self) {

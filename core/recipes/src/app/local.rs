@@ -18,6 +18,7 @@ use crate::tasks::runner::worker::AppWorker;
 use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
 use crate::tasks::worker::host::HostHandle;
 use crate::tasks::worker::outcome::HandlerOutcome;
+use crate::tasks::worker::slots::AssignmentKey;
 
 /// The pause before another try if the session was lost during the start.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -29,12 +30,11 @@ struct LocalRunner {
     app: App,
     host: Arc<HostHandle>,
     functions: HandlerTable,
-    /// The attempts by fencing token.
-    attempts: Attempts,
+    attempts: Attempts<AssignmentKey>,
 }
 
 /// Cancels the remaining handlers when the worker ends or its future is dropped.
-struct CancelOnDrop<'a>(&'a Attempts);
+struct CancelOnDrop<'a>(&'a Attempts<AssignmentKey>);
 
 impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
@@ -141,18 +141,18 @@ impl LocalRunner {
             match event {
                 WorkerEvent::Assigned(offer) => {
                     let runner = self.clone();
-                    let key = offer.token.cast_unsigned();
+                    let key = (offer.token, offer.task.clone());
                     let started = self.host.begin(&offer);
-                    let cancellation = self.attempts.insert(key);
+                    let cancellation = self.attempts.insert(key.clone());
                     tokio::spawn(async move {
                         if started.await.is_ok() {
                             runner.run(&offer, cancellation).await;
                         }
-                        runner.attempts.remove(key);
+                        runner.attempts.remove(&key);
                     });
                 }
                 WorkerEvent::Revoked { task, token, .. } => {
-                    if !self.attempts.cancel(token.cast_unsigned()) {
+                    if !self.attempts.cancel(&(token, task.clone())) {
                         self.host.free_slot(&(task, token));
                     }
                 }

@@ -609,6 +609,10 @@ pub(crate) struct WorkerHead {
     /// Read by 0.1.10, whose masters otherwise make no ordinary assignment.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) runs_ordinary: bool,
+    /// Whether the worker accepts assignments of different tasks with the same fencing token. The
+    /// multi that creates them must do so in the order of their IDs. See [`starts`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) shares_tokens: bool,
     /// Whether the worker ends an assignment that has a [`Mark`]. If it also `isolates`, it alone
     /// enforces the time limits of its tasks.
     #[serde(rename = "marks", default, skip_serializing_if = "is_default")]
@@ -646,8 +650,13 @@ impl WorkerHead {
 
     /// Returns the registration of a worker that receives up to `capacity` tasks from the master.
     pub(crate) fn for_assignments(capacity: u32, abilities: Vec<String>) -> WorkerHead {
-        let head = WorkerHead::for_claims(abilities);
-        WorkerHead { capacity, records_starts: true, runs_ordinary: true, ..head }
+        WorkerHead {
+            capacity,
+            records_starts: true,
+            runs_ordinary: true,
+            shares_tokens: true,
+            ..WorkerHead::for_claims(abilities)
+        }
     }
 }
 

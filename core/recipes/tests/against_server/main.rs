@@ -68,6 +68,7 @@ mod tasks {
     mod schedule;
     mod schedules;
     mod selection;
+    mod shared_tokens;
     mod slow_link;
     mod status;
     mod stopping;

@@ -249,6 +249,7 @@ fn worker_keeps_its_stored_form() {
         abilities: vec!["gpu".into()],
         records_starts: true,
         runs_ordinary: true,
+        shares_tokens: true,
         handles_marks: true,
         runs_links: true,
         links_version: 3,
@@ -260,7 +261,7 @@ fn worker_keeps_its_stored_form() {
     };
     let json = r#"{
         "capacity":1,"prefetch":2,"abilities":["gpu"],"records_starts":true,"runs_ordinary":true,
-        "marks":true,"links":true,"links_version":3,"isolates":true,
+        "shares_tokens":true,"marks":true,"links":true,"links_version":3,"isolates":true,
         "exclusive":{"capacity":4,"functions":["resize"]},"failing":true,"lingering":["acme"],
         "lingering_tasks":["t-01"]
     }"#;
@@ -270,8 +271,8 @@ fn worker_keeps_its_stored_form() {
 #[test]
 fn registration_has_the_fields_that_the_last_release_reads() {
     let json = r#"{
-        "capacity":1,"abilities":[],"records_starts":true,"runs_ordinary":true,"links":true,
-        "links_version":2
+        "capacity":1,"abilities":[],"records_starts":true,"runs_ordinary":true,
+        "shares_tokens":true,"links":true,"links_version":2
     }"#;
     assert_stored(&WorkerHead::for_assignments(1, Vec::new()), json);
 }
@@ -281,6 +282,7 @@ fn each_flag_of_a_worker_keeps_its_key() {
     let flags: &[Flag<WorkerHead>] = &[
         ("records_starts", |head| head.records_starts = true),
         ("runs_ordinary", |head| head.runs_ordinary = true),
+        ("shares_tokens", |head| head.shares_tokens = true),
         ("marks", |head| head.handles_marks = true),
         ("links", |head| head.runs_links = true),
         ("isolates", |head| head.isolates = true),

@@ -10,6 +10,10 @@
 //!
 //! An ordinary assignment needs no such check, because it is never withdrawn from a live worker.
 //! The worker adds it to the record while its handler is already running.
+//!
+//! The assignments of one multi have the same czxid. They reach the worker one by one, in the order
+//! of their IDs, and the connection can fail between two of them. A record therefore ends at a
+//! czxid and an ID, and never covers an assignment that its writer has not seen.
 
 use std::collections::BTreeSet;
 
@@ -29,6 +33,10 @@ pub(crate) struct StartRecord {
     /// The czxid of the newest assignment that has been started.
     #[serde(rename = "through")]
     pub(crate) through_czxid: i64,
+    /// The highest ID that has been started among the assignments with that czxid. If this is
+    /// `None`, the record extends to all of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last: Option<String>,
     /// The tasks that have not been started, although their assignments are not newer than
     /// `through_czxid`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -38,14 +46,32 @@ pub(crate) struct StartRecord {
 impl StartRecord {
     /// Returns `true` if the assignment of `task` that was created at `czxid` has been started.
     pub(crate) fn covers(&self, task: &TaskId, czxid: i64) -> bool {
-        czxid <= self.through_czxid && !self.except.contains(task.as_str())
+        self.reaches(task, czxid) && !self.except.contains(task.as_str())
+    }
+
+    /// Moves the end of the record to an assignment, unless the record already reaches it.
+    pub(crate) fn extend_to(&mut self, task: &TaskId, czxid: i64) {
+        if !self.reaches(task, czxid) {
+            self.through_czxid = czxid;
+            self.last = Some(task.to_string());
+        }
+    }
+
+    fn reaches(&self, task: &TaskId, czxid: i64) -> bool {
+        match &self.last {
+            Some(last) => (czxid, task.as_str()) <= (self.through_czxid, last.as_str()),
+            None => czxid <= self.through_czxid,
+        }
     }
 
     /// Decodes the data of a worker's `assign/<id>` znode. An invalid record is empty.
     pub(crate) fn decode(data: &Bytes, stat: &Stat) -> StartRecord {
         let (mut record, _) = decode::<StartRecord>(data).unwrap_or_default();
         // A record that was copied from another ensemble can name a zxid in the future.
-        record.through_czxid = record.through_czxid.min(stat.mzxid);
+        if record.through_czxid > stat.mzxid {
+            record.through_czxid = stat.mzxid;
+            record.last = None;
+        }
         record
     }
 }
@@ -55,9 +81,47 @@ mod tests {
     use super::*;
     use crate::base::stored_form::assert_stored;
 
+    fn id(name: &str) -> TaskId {
+        TaskId::parse(name).unwrap()
+    }
+
+    /// Returns which of three assignments with `czxid` the record covers.
+    fn covered(record: &StartRecord, czxid: i64) -> [bool; 3] {
+        ["t-01", "t-02", "t-03"].map(|name| record.covers(&id(name), czxid))
+    }
+
     #[test]
     fn start_record_keeps_its_stored_form() {
-        let record = StartRecord { through_czxid: 7, except: ["t-01".into()].into() };
+        let mut record =
+            StartRecord { through_czxid: 7, last: None, except: ["t-01".into()].into() };
         assert_stored(&record, r#"{"through":7,"except":["t-01"]}"#);
+        record.extend_to(&id("t-02"), 8);
+        assert_stored(&record, r#"{"through":8,"last":"t-02","except":["t-01"]}"#);
+    }
+
+    #[test]
+    fn record_ends_within_a_multi() {
+        let mut record = StartRecord::default();
+        record.extend_to(&id("t-02"), 7);
+        record.extend_to(&id("t-01"), 7);
+        record.extend_to(&id("t-03"), 6);
+        assert_eq!(covered(&record, 6), [true; 3]);
+        assert_eq!(covered(&record, 7), [true, true, false]);
+        assert_eq!(covered(&record, 8), [false; 3]);
+    }
+
+    #[test]
+    fn record_without_last_covers_its_whole_czxid() {
+        let mut record = StartRecord { through_czxid: 7, ..StartRecord::default() };
+        record.extend_to(&id("t-01"), 7);
+        assert_eq!(covered(&record, 7), [true; 3]);
+    }
+
+    #[test]
+    fn copied_record_covers_the_assignments_that_were_copied_with_it() {
+        let data = Bytes::from_static(b"{\"through\":90,\"last\":\"t-01\"}\n");
+        let record = StartRecord::decode(&data, &Stat { mzxid: 7, ..Stat::default() });
+        assert_eq!(covered(&record, 7), [true; 3]);
+        assert_eq!(covered(&record, 8), [false; 3]);
     }
 }

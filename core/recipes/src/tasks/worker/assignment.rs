@@ -57,7 +57,8 @@ pub struct Assignment {
     pub payload: Bytes,
     /// The attempt number, starting at 1.
     pub attempt: u32,
-    /// The fencing token, which increases each time the task is assigned.
+    /// The fencing token, which increases each time the task is assigned. Different tasks can have
+    /// the same token.
     pub token: i64,
     /// The name of the function that should run the task. Empty if the task has no name.
     pub name: String,

@@ -92,10 +92,10 @@ impl Worker {
                         let slot = TakenSlot { host, assignment };
                         starts.push(async move { started.await.ok().map(|()| slot) });
                     }
-                    Some(WorkerEvent::Revoked { token, .. }) => {
-                        for entry in running.values() {
-                            if entry.slot.assignment.token == token {
-                                entry.abort.abort();
+                    Some(WorkerEvent::Revoked { task, token, .. }) => {
+                        for RunningTask { slot, abort } in running.values() {
+                            if slot.assignment.token == token && slot.assignment.task == task {
+                                abort.abort();
                             }
                         }
                     }

@@ -75,16 +75,13 @@ impl HostHandle {
         self.held_tasks.update(TaskTable::on_host_response);
     }
 
-    /// Begins the task with this fencing token, and returns its details. Call this just
-    /// before the handler.
+    /// Begins a task from [`Handover::Tasks`], and returns its details. Call this just before the
+    /// handler.
     ///
     /// Returns `None` if the worker has lost the task or has taken it back. The handler must not
     /// run then, and no [`WorkerEvent::Revoked`] follows.
-    pub fn admit(&self, token: i64) -> Option<AttemptDetails> {
-        self.update_in_batch(|table| {
-            let (token, task) = table.admit(token)?;
-            Some(AttemptDetails::of(&table.find(&task, Some(token))?.0.head))
-        })
+    pub fn admit(&self, task: &TaskId, token: i64) -> Option<AttemptDetails> {
+        self.update_in_batch(|table| Some(AttemptDetails::of(&table.admit(task, token)?.head)))
     }
 
     /// Changes the table for a host, and only wakes the runtime after the last task of a batch.
@@ -140,10 +137,15 @@ impl HostHandle {
         self.held_tasks.read(|table| table.assignment(&offer.task, offer.token))
     }
 
+    /// Returns `true` if a handler is still running although its task has been revoked.
+    pub fn has_revoked_handlers(&self) -> bool {
+        self.held_tasks.read(TaskTable::has_revoked_handlers)
+    }
+
     /// Returns `true` if the handler of an earlier attempt of `task` still has time to return. A
     /// host that cannot kill handlers then releases the task, so that the two do not overlap.
     pub fn must_wait(&self, task: &TaskId) -> bool {
-        if !self.held_tasks.read(TaskTable::has_revoked_handlers) {
+        if !self.has_revoked_handlers() {
             return false;
         }
         let waited = self.held_tasks.update(|table| table.await_revoked_handler(task));

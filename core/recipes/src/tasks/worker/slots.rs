@@ -17,6 +17,8 @@ use crate::tasks::record::{LimitKeys, TaskId};
 const REVOCATION_GRACE: Duration = Duration::from_millis(500);
 
 /// Identifies an assignment by its fencing token and its task. Keys sort in order of assignment.
+///
+/// The token alone is not enough, because the assignments of one multi share it.
 pub(crate) type AssignmentKey = (i64, TaskId);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +37,8 @@ enum Occupant {
 pub(crate) struct Slots {
     capacity: usize,
     taken: BTreeMap<AssignmentKey, Occupant>,
-    /// The fencing tokens of the tasks that wait in another process for their handlers' calls.
-    queued: FxHashSet<i64>,
+    /// The tasks that wait in another process for their handlers' calls.
+    queued: FxHashSet<AssignmentKey>,
     /// The limit keys of each revoked handler.
     limit_keys: BTreeMap<AssignmentKey, LimitKeys>,
     /// For each revoked handler, the time since which a later attempt of its task has waited.
@@ -92,11 +94,11 @@ impl Slots {
         self.queued.len() as u32
     }
 
-    pub(crate) fn set_queued(&mut self, token: i64, is_queued: bool) {
+    pub(crate) fn set_queued(&mut self, key: AssignmentKey, is_queued: bool) {
         if is_queued {
-            self.queued.insert(token)
+            self.queued.insert(key)
         } else {
-            self.queued.remove(&token)
+            self.queued.remove(&key)
         };
     }
 
@@ -149,7 +151,7 @@ impl Slots {
     pub(crate) fn revoke(&mut self, key: &AssignmentKey, limit_keys: LimitKeys, now: Instant) {
         if let Some(occupant @ Occupant::Handler) = self.taken.get_mut(key) {
             *occupant = Occupant::RevokedHandler(now);
-            self.queued.remove(&key.0);
+            self.queued.remove(key);
             self.awaited_since.insert(key.clone(), None);
             self.limit_keys.insert(key.clone(), limit_keys);
         }
@@ -189,7 +191,7 @@ impl Slots {
     }
 
     pub(crate) fn free(&mut self, key: &AssignmentKey) {
-        self.queued.remove(&key.0);
+        self.queued.remove(key);
         self.limit_keys.remove(key);
         self.awaited_since.remove(key);
         if self.taken.remove(key) == Some(Occupant::LingeringHandler) {
@@ -231,7 +233,7 @@ impl Slots {
         for (key, occupant) in &self.taken {
             match occupant {
                 Occupant::Offer(_) => {}
-                Occupant::Handler => queued += usize::from(self.queued.contains(&key.0)),
+                Occupant::Handler => queued += usize::from(self.queued.contains(key)),
                 Occupant::RevokedHandler(_) | Occupant::LingeringHandler => revoked.push(key),
             }
         }

@@ -46,6 +46,7 @@ pub(super) fn key_of(head: &Value) -> Option<usize> {
 #[derive(Deserialize)]
 pub(super) struct StartRecord {
     through: i64,
+    last: Option<String>,
     #[serde(default)]
     except: BTreeSet<String>,
 }
@@ -53,7 +54,8 @@ pub(super) struct StartRecord {
 impl StartRecord {
     /// Returns `true` if the assignment of `task` that was created at `czxid` has started.
     pub(super) fn covers(&self, task: &str, czxid: i64) -> bool {
-        czxid <= self.through && !self.except.contains(task)
+        let end = (self.through, self.last.as_deref().unwrap_or(task));
+        (czxid, task) <= end && !self.except.contains(task)
     }
 }
 

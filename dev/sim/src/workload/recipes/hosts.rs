@@ -3,7 +3,7 @@
 
 mod attempt;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -109,8 +109,9 @@ impl WorkerHost {
         random: &mut Random,
     ) {
         let (mut attempts, mut revocations) = (JoinSet::new(), BTreeMap::new());
+        let mut handed = VecDeque::new();
         let dispatch = async {
-            while let Some(event) = self.next_event(host).await {
+            while let Some(event) = self.next_event(host, &mut handed).await {
                 match event {
                     WorkerEvent::Assigned(offer) => {
                         let (revoke, revoked) = oneshot::channel();
@@ -135,12 +136,21 @@ impl WorkerHost {
         attempts.shutdown().await;
     }
 
-    async fn next_event(&self, host: &HostHandle) -> Option<WorkerEvent> {
+    /// Returns the next event. `handed` holds the rest of the latest batch of tasks.
+    async fn next_event(
+        &self,
+        host: &HostHandle,
+        handed: &mut VecDeque<Assignment>,
+    ) -> Option<WorkerEvent> {
         if !self.uses_handover {
             return host.next_offer().await;
         }
         loop {
+            if let Some(task) = handed.pop_front() {
+                return Some(WorkerEvent::Assigned(task));
+            }
             match host.next_handover().await? {
+                Handover::Tasks(tasks) => handed.extend(tasks),
                 Handover::Event(event) => return Some(event),
                 Handover::Probe => host.confirm_responsive(),
             }

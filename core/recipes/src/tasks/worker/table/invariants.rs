@@ -36,7 +36,7 @@ impl TaskTable {
     /// Checks that an entry has what it needs to leave its stage.
     fn check_entry(&self, entry: &Entry) {
         let key = entry.key();
-        let (token, task) = &key;
+        let (_, task) = &key;
         let stage = &entry.stage;
         if entry.settling {
             let has_ended =
@@ -51,7 +51,7 @@ impl TaskTable {
                 assert!(self.slots.has_handler(&key), "{task} is {stage:?} without a slot");
             }
             Stage::Handed => {
-                assert_eq!(self.handed.get(token), Some(task), "the handed task of a token");
+                assert!(self.handed.contains(&key), "{task} cannot be admitted");
                 assert!(
                     self.slots.has_offer(&key) && self.is_watched,
                     "{task} is never taken back"

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Entry, InputState, Stage, TaskTable};
-use crate::base::guard::is_alive;
+use crate::base::guard::is_alive_at;
 use crate::tasks::model::offers::RECORD_DELAY;
 use crate::tasks::operations::settlement::HeldTask;
 use crate::tasks::record::TaskId;
@@ -80,19 +80,31 @@ impl TaskTable {
     ///
     /// While the servers are silent, an ordinary assignment is treated like an offer. Its start
     /// then queues behind the unanswered writes, so a slow link only slows the worker down.
-    pub(super) fn may_run_first(&self, task: &TaskId) -> bool {
+    pub(super) fn may_run_first(&self, task: &TaskId, now: Instant) -> bool {
         self.entries.get(task).is_some_and(|Entry { held_task, client, .. }| {
             held_task.head.is_ordinary()
-                && !self.replies.are_overdue(Instant::now())
-                && is_alive(client)
+                && !self.replies.are_overdue(now)
+                && is_alive_at(client, now)
         })
     }
 
-    /// Asks the worker loop for what a task still needs before its handler may run: its inputs and
-    /// its start record. The caller must give the task a slot.
-    pub(super) fn start(&mut self, task: &TaskId, waiter: Option<oneshot::Sender<()>>) {
-        let runs_first = self.may_run_first(task);
-        let Some(entry) = self.entries.get_mut(task) else { return };
+    /// Starts a task. The caller must give it a slot.
+    fn start(&mut self, task: &TaskId, waiter: Option<oneshot::Sender<()>>) {
+        let now = Instant::now();
+        if let Some(stage) = self.prepare_start(task, self.may_run_first(task, now), waiter) {
+            self.advance_at(task, stage, now);
+        }
+    }
+
+    /// Asks the worker loop for what a task still needs before its handler may run: its inputs, and
+    /// its start record unless it `runs_first`. Returns the stage to which the task must advance.
+    pub(super) fn prepare_start(
+        &mut self,
+        task: &TaskId,
+        runs_first: bool,
+        waiter: Option<oneshot::Sender<()>>,
+    ) -> Option<Stage> {
+        let entry = self.entries.get_mut(task)?;
         if let InputState::Unread = entry.inputs {
             entry.inputs = InputState::Reading;
             self.unread.push(Arc::clone(&entry.held_task));
@@ -101,9 +113,7 @@ impl TaskTable {
         // If the handler runs first, `check_handlers` decides later whether it needs a record.
         self.is_watched |= runs_first;
         self.has_new_work |= !runs_first || !self.unread.is_empty();
-        let stage =
-            if runs_first { entry.stage_after_start(waiter) } else { Stage::Starting(waiter) };
-        self.advance(task, stage);
+        Some(if runs_first { entry.stage_after_start(waiter) } else { Stage::Starting(waiter) })
     }
 
     /// Returns `true` once after the table has found work for the worker loop.

@@ -1,5 +1,6 @@
 //! Writes the worker's start record. See `record::starts` for its format.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -23,6 +24,7 @@ const REJECTION_DELAY: Duration = Duration::from_secs(1);
 
 /// The outcome of one write of the start record.
 pub(super) enum StartOutcome {
+    /// The record covers these assignments, which are sorted.
     Recorded(Vec<AssignmentKey>),
     /// Nothing was written, because this task's assignment was deleted or modified.
     Changed(TaskId),
@@ -39,7 +41,8 @@ pub(super) struct StartWriter {
     /// The record at the start of the connection, which may describe the assignments of a previous
     /// worker with the same ID. Those must be preserved until the master has reclaimed them.
     inherited: StartRecord,
-    through: i64,
+    /// The end of the latest record, without its exceptions.
+    end: StartRecord,
     version: i32,
     /// The czxid of every assignment that exists and that the record does not cover.
     unstarted: FxHashMap<TaskId, i64>,
@@ -48,7 +51,7 @@ pub(super) struct StartWriter {
 impl StartWriter {
     pub(super) fn new(inherited: StartRecord, version: i32) -> StartWriter {
         StartWriter {
-            through: inherited.through_czxid,
+            end: StartRecord { except: BTreeSet::new(), ..inherited.clone() },
             inherited,
             version,
             unstarted: FxHashMap::default(),
@@ -108,24 +111,29 @@ impl StartWriter {
 
     /// Returns the record that also covers `started`, which must be sorted.
     ///
-    /// A record covers every assignment up to a czxid, so it must list the older ones that have
+    /// A record covers every assignment up to its end, so it must list the older ones that have
     /// not started as exceptions.
     fn record_with(&self, started: &[AssignmentKey]) -> StartRecord {
-        let through_czxid =
-            started.last().map_or(self.through, |(czxid, _)| self.through.max(*czxid));
+        let mut end = self.end.clone();
+        if let Some((czxid, task)) = started.last() {
+            end.extend_to(task, *czxid);
+        }
+        // Read by 0.1.10, which ignores `last`: the exceptions include the rest of the last multi.
         let skipped = self.unstarted.iter().filter(|&(task, czxid)| {
-            *czxid <= through_czxid && started.binary_search(&(*czxid, task.clone())).is_err()
+            *czxid <= end.through_czxid && started.binary_search(&(*czxid, task.clone())).is_err()
         });
         let except = skipped.map(|(task, _)| task.to_string()).collect();
-        StartRecord { through_czxid, except }
+        StartRecord { except, ..end }
     }
 
     pub(super) fn finish(&mut self, outcome: &StartOutcome) {
         match outcome {
             StartOutcome::Recorded(keys) => {
                 self.version = self.version.wrapping_add(1);
+                if let Some((czxid, task)) = keys.last() {
+                    self.end.extend_to(task, *czxid);
+                }
                 for (czxid, task) in keys {
-                    self.through = self.through.max(*czxid);
                     if self.unstarted.get(task) == Some(czxid) {
                         self.unstarted.remove(task);
                     }
@@ -167,4 +175,47 @@ async fn recover(
         sleep(REJECTION_DELAY).await;
     }
     Ok(StartOutcome::Retry(client.exists(path).await?.map_or(0, |stat| stat.version)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CZXID: i64 = 7;
+
+    fn id(number: u64) -> TaskId {
+        TaskId::from_sequence(number)
+    }
+
+    /// Returns a writer that has seen the first `arrived` assignments of one multi.
+    fn writer_with(record: StartRecord, arrived: u64) -> StartWriter {
+        let mut writer = StartWriter::new(record, 0);
+        for number in 0..arrived {
+            writer.insert(id(number), CZXID);
+        }
+        writer
+    }
+
+    fn covered(record: &StartRecord) -> Vec<u64> {
+        (0..4).filter(|number| record.covers(&id(*number), CZXID)).collect()
+    }
+
+    #[test]
+    fn record_never_covers_the_part_of_a_multi_that_a_disconnect_has_cut_off() {
+        let record = writer_with(StartRecord::default(), 2).record_with(&[(CZXID, id(1))]);
+        assert_eq!(covered(&record), [1]);
+
+        // The next connection lists all four assignments, of which one is recorded.
+        let mut writer = writer_with(record, 4);
+        writer.remove(&id(1));
+        assert_eq!(covered(&writer.record_with(&[(CZXID, id(0))])), [0, 1]);
+        writer.finish(&StartOutcome::Recorded(vec![(CZXID, id(3))]));
+        assert_eq!(covered(&writer.record_with(&[(CZXID, id(0))])), [0, 1, 3]);
+    }
+
+    #[test]
+    fn reader_that_ignores_last_sees_which_arrived_tasks_have_started() {
+        let record = writer_with(StartRecord::default(), 4).record_with(&[(CZXID, id(1))]);
+        assert_eq!(covered(&StartRecord { last: None, ..record }), [1]);
+    }
 }

@@ -110,7 +110,7 @@ impl<A: Application> Attempt<A> {
     async fn begin(&self) -> bool {
         let Attempt { host, config, offer, .. } = self;
         if config.uses_handover {
-            return host.admit(offer.token).is_some();
+            return host.admit(&offer.task, offer.token).is_some();
         }
         if config.kind == HostKind::Supervised && host.dispatch(offer) {
             host.confirm_call(offer);
