@@ -21,6 +21,7 @@ mod outbox;
 mod process;
 mod recipe;
 mod server;
+mod tasks;
 mod template;
 mod value;
 mod writer;

@@ -53,7 +53,7 @@ export function runAttempt(
     finish(isJson ? { ...fatal(error), declined: true } : fatal(error));
     return;
   }
-  void new Call(definition, new TaskScope(attempt, args, publish)).run(hooks, finish);
+  new Call(definition, new TaskScope(attempt, args, publish)).start(hooks, finish);
 }
 
 /** One call of a handler. Its private methods run in the task's context. */
@@ -69,26 +69,38 @@ class Call {
     this.#scope = scope;
   }
 
-  async run(hooks: Hooks, finish: (outcome: AttemptOutcome) => void): Promise<void> {
+  /** This is not an async function, which would add two promises to each attempt. */
+  start(hooks: Hooks, finish: (outcome: AttemptOutcome) => void): void {
     const scope = this.#scope;
     const { connection, retryOn, submitsOnce } = this.#definition;
-    let outcome: AttemptOutcome;
+    const fail = (error: unknown): void =>
+      finish(this.#invalid ?? failureOf(error, retryOn, scope.attempt));
+    // A handler that has seen the abort may have left work undone.
+    const succeed = (): void => finish(scope.hasSeenAbort ? GIVE_BACK : this.#outcome);
+    const accept = (result: unknown): void => {
+      let checked: Promise<unknown> | undefined;
+      try {
+        checked = scope.run(() => this.#accept(result));
+      } catch (error) {
+        fail(error);
+        return;
+      }
+      if (checked === undefined) succeed();
+      else checked.then(succeed, fail);
+    };
+
     try {
       if (submitsOnce || scope.attempt.submitOnce) {
-        await scope.run(() => withReceipts(scope.task, connection, () => this.#callInside(hooks)));
+        const call = (): Promise<unknown> => this.#callInside(hooks);
+        scope.run(() => withReceipts(scope.task, connection, call)).then(succeed, fail);
       } else if (hooks.middleware.length > 0) {
-        await scope.run(() => this.#callInside(hooks));
+        scope.run(() => this.#callInside(hooks)).then(succeed, fail);
       } else {
-        const result = await scope.run(() => this.#callHandler());
-        const checked = scope.run(() => this.#accept(result));
-        if (checked !== undefined) await checked;
+        scope.run(() => this.#callHandler()).then(accept, fail);
       }
-      // A handler that has seen the abort may have left work undone.
-      outcome = scope.hasSeenAbort ? GIVE_BACK : this.#outcome;
     } catch (error) {
-      outcome = this.#invalid ?? failureOf(error, retryOn, scope.attempt);
+      fail(error);
     }
-    finish(outcome);
   }
 
   /** Calls the handler inside the App's middleware, if there is any. */

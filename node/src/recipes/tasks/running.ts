@@ -1,6 +1,6 @@
 // The state of an attempt, and the assignment that shows it to a handler.
 
-import type { RecipeEvent } from "../../vocabulary";
+import type { AdmittedTask } from "../../task-starter";
 import type { Assignment } from "./worker";
 
 const RUNNING = Symbol("running");
@@ -26,25 +26,21 @@ const IS_HELD = {
   },
 };
 
+/** @internal Returns the payload of a task as bytes. */
+export function payloadOf({ payload }: AdmittedTask): Buffer {
+  return typeof payload === "string" ? Buffer.from(payload, "ascii") : payload;
+}
+
 /** @internal An attempt whose handler has been called. */
 export class Running {
-  /** The event that assigned the task. */
-  readonly event: RecipeEvent;
-  /** The details of the attempt in the core's JSON form. */
-  readonly details: string;
+  readonly task: AdmittedTask;
   readonly progress: Assignment["progress"];
   readonly #holds: () => boolean;
   /** Created on first use, because most handlers never look at their signal. */
   #controller: AbortController | undefined;
 
-  constructor(
-    event: RecipeEvent,
-    details: string,
-    progress: Assignment["progress"],
-    holds: () => boolean,
-  ) {
-    this.event = event;
-    this.details = details;
+  constructor(task: AdmittedTask, progress: Assignment["progress"], holds: () => boolean) {
+    this.task = task;
     this.progress = progress;
     this.#holds = holds;
   }
@@ -70,7 +66,8 @@ export class Running {
 
   /** Returns an assignment whose members are own properties, so that spreading copies them. */
   toAssignment(): Assignment {
-    const { task, payload, attempt, token, item: name } = this.event;
+    const { id: task, attempt, token, name } = this.task;
+    const payload = payloadOf(this.task);
     const json = <Value>(): Value => JSON.parse(payload.toString()) as Value;
     const target = { task, payload, attempt, token, name, json, progress: this.progress };
     Object.defineProperty(target, RUNNING, { value: this });
