@@ -9,7 +9,7 @@ from types import FrameType, TracebackType
 from typing import Any
 
 _ATTEMPT = f"{__package__}.attempt"
-_CALLERS = ("run", "run_async", "call", "cancellable", "<lambda>")
+_CALLERS = ("run", "run_async", "_call", "call", "cancellable", "<lambda>")
 """The functions of that module that call a handler or middleware. A handler can call the others."""
 
 
