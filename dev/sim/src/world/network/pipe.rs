@@ -12,6 +12,7 @@ use crate::world::actor::STEP_MS;
 /// The size of the length and checksum at the start of a peer frame. The frame kind follows them.
 const FRAME_HEADER_BYTES: usize = 8;
 const CONSENSUS_FRAME: u8 = 1;
+const SESSION_REPORT_FRAME: u8 = 10;
 /// The largest write that passes [`Obstacle::LargePackets`], in bytes.
 const SMALL_PACKET_BYTES: usize = 1400;
 /// The longest delay of a duplicated frame.
@@ -51,6 +52,17 @@ pub(crate) enum Obstacle {
     Rate(usize),
 }
 
+/// A duplicated consensus frame, which passes every cut and obstacle, but no session report.
+///
+/// A follower takes the answer to a read index request as proof that its report has arrived,
+/// because a connection delivers its bytes in order.
+pub(super) struct Echo {
+    due_ms: u64,
+    /// The number of chunks that must have arrived first.
+    after_chunks: usize,
+    frame: Vec<u8>,
+}
+
 /// A one-way byte stream, which forms half of a connection.
 #[derive(Default)]
 pub(super) struct Pipe {
@@ -74,8 +86,12 @@ pub(super) struct Pipe {
     /// A frame that is held back to simulate reordering. It is delivered after the next frame. This
     /// field is only used on connections between servers.
     held_back: Option<Vec<u8>>,
-    /// Duplicated frames, each with its delivery time. They pass every cut and obstacle.
-    pub(super) echoes: VecDeque<(u64, Vec<u8>)>,
+    /// The duplicated frames that have not arrived yet.
+    pub(super) echoes: VecDeque<Echo>,
+    /// The number of chunks that have been queued so far.
+    queued_chunks: usize,
+    /// The value of `queued_chunks` after the latest session report.
+    chunks_through_report: usize,
 }
 
 impl Pipe {
@@ -95,12 +111,15 @@ impl Pipe {
     /// Queues a chunk for delivery at `last_due_ms`.
     pub(super) fn push(&mut self, chunk: Vec<u8>) {
         self.unread += chunk.len();
+        self.queued_chunks += 1;
         self.in_flight.push_back((self.last_due_ms, chunk));
     }
 
     /// Delivers the chunks that are due and that `obstacle` lets through.
     pub(super) fn deliver(&mut self, now_ms: u64, obstacle: Option<Obstacle>, random: &mut Random) {
-        while let Some((_, frame)) = self.echoes.pop_front_if(|(due_ms, _)| *due_ms <= now_ms) {
+        let arrived_chunks = self.queued_chunks - self.in_flight.len();
+        let is_due = |echo: &mut Echo| echo.due_ms <= now_ms && echo.after_chunks <= arrived_chunks;
+        while let Some(Echo { frame, .. }) = self.echoes.pop_front_if(is_due) {
             self.unread += frame.len();
             self.arrived.extend_from_slice(&frame);
             self.wake_reader();
@@ -153,7 +172,8 @@ impl Pipe {
             }
             let frame = self.partial.split_to(length).to_vec();
             let mut roll = random.below(1000);
-            if frame.get(FRAME_HEADER_BYTES) != Some(&CONSENSUS_FRAME) {
+            let kind = frame.get(FRAME_HEADER_BYTES).copied();
+            if kind != Some(CONSENSUS_FRAME) {
                 roll = 1000;
             }
             let LinkQuality { lost, duplicated, echo_ms, reordered, .. } = quality;
@@ -161,15 +181,53 @@ impl Pipe {
                 continue;
             }
             if roll < lost + duplicated {
-                self.echoes.push_back((self.last_due_ms + echo_ms, frame.clone()));
+                self.echoes.push_back(Echo {
+                    due_ms: self.last_due_ms + echo_ms,
+                    after_chunks: self.chunks_through_report,
+                    frame: frame.clone(),
+                });
             } else if roll < lost + duplicated + reordered && self.held_back.is_none() {
                 self.held_back = Some(frame);
                 continue;
             }
             self.push(frame);
+            if kind == Some(SESSION_REPORT_FRAME) {
+                self.chunks_through_report = self.queued_chunks;
+            }
             if let Some(late) = self.held_back.take() {
                 self.push(late);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a frame that consists of its header and its kind.
+    fn frame(kind: u8) -> [u8; FRAME_HEADER_BYTES + 1] {
+        [1, 0, 0, 0, 0, 0, 0, 0, kind]
+    }
+
+    /// Returns the kinds of the frames that arrive by `now_ms`.
+    fn receive(pipe: &mut Pipe, now_ms: u64, obstacle: Option<Obstacle>) -> Vec<u8> {
+        pipe.deliver(now_ms, obstacle, &mut Random::new(0));
+        let bytes = pipe.arrived.split();
+        bytes.chunks(FRAME_HEADER_BYTES + 1).map(|frame| frame[FRAME_HEADER_BYTES]).collect()
+    }
+
+    #[test]
+    fn duplicate_passes_an_obstacle_but_not_a_session_report() {
+        let mut pipe = Pipe { handshake: HELLO_BYTES, ..Pipe::default() };
+        let quality = LinkQuality { duplicated: 1000, echo_ms: 10, ..LinkQuality::GOOD };
+        let sent = [CONSENSUS_FRAME, SESSION_REPORT_FRAME, CONSENSUS_FRAME];
+        for kind in sent {
+            pipe.relay(&frame(kind), quality, &mut Random::new(0));
+        }
+
+        assert_eq!(receive(&mut pipe, 100, Some(Obstacle::Stuck)), [CONSENSUS_FRAME]);
+        assert_eq!(receive(&mut pipe, 200, None), sent);
+        assert_eq!(receive(&mut pipe, 300, None), [CONSENSUS_FRAME]);
     }
 }
