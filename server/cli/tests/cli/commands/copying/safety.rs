@@ -8,6 +8,7 @@ use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_proto::ErrorCode;
 use pinfold_server::Server;
 use pinfold_testkit::RawClient;
+use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::relay::Relay;
 
 use super::super::znodes::{stderr_of, stdout_of};
@@ -78,6 +79,32 @@ fn follow_stops_when_a_new_source_has_a_higher_zxid() {
 fn follow_stops_when_the_source_is_restored() {
     let restore = |scratch: &Path| offline(scratch, "restore backup next");
     stops_when_the_source_returns_with(restore, "was restored from a backup");
+}
+
+#[test]
+fn stopping_follow_fails_if_the_target_cannot_advance_its_zxid() {
+    // As a copy of a busier server, the source has a zxid that no new ensemble reaches.
+    let (oldest, old) = (server(), server());
+    let mut client = RawClient::connect(&oldest.address());
+    for _ in 0..100 {
+        client.set("/", "");
+    }
+    stdout_of(&old, &["follow", &oldest.address(), "--once"]);
+
+    // After its restart, the first server does not know what the stopped one supports.
+    let mut ensemble = Ensemble::of(3);
+    ensemble.stop(2);
+    ensemble.stop(0);
+    ensemble.start(0);
+    let mut reader = ensemble.connect(0);
+    let new = ensemble.servers[0].as_ref().unwrap();
+
+    let mut following = follow(new, &old.address(), &[]);
+    stdout_of(&old, &["create", "/late", "whole"]);
+    following.signal("-INT");
+    assert_eq!(following.rest(), "", "clients must not be told to switch");
+    expect_failure(following, "the copy is complete, but fencing tokens would go backwards");
+    assert_eq!(reader.get("/late", false).0.unwrap(), "whole");
 }
 
 #[test]
