@@ -40,6 +40,10 @@ pub(crate) enum Failpoint {
     OrdinaryOnlyAttempt,
     /// Withdraws an ordinary assignment whose start is not recorded, like an overdue offer.
     WithdrawOrdinary,
+    /// Lets later assignments overtake those of a shared multi that is rolled back.
+    OvertakeRollback,
+    /// Writes a start record that extends to the end of the last multi.
+    RecordWholeMulti,
     /// Frees the slot of a revoked task while its handler is still running.
     FreeRevokedSlot,
     /// Lets a new master ignore the running tasks of a limit key.
@@ -138,6 +142,8 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::RepeatOrdinary => "repeat-ordinary",
         Failpoint::OrdinaryOnlyAttempt => "ordinary-only-attempt",
         Failpoint::WithdrawOrdinary => "withdraw-ordinary",
+        Failpoint::OvertakeRollback => "overtake-rollback",
+        Failpoint::RecordWholeMulti => "record-whole-multi",
         Failpoint::FreeRevokedSlot => "free-revoked-slot",
         Failpoint::ForgetRunningTasks => "forget-running-tasks",
         Failpoint::ForgetRecentStarts => "forget-recent-starts",

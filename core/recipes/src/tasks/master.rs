@@ -38,6 +38,7 @@ pub(crate) mod graph;
 pub(crate) mod leader_loop;
 pub(crate) mod limiter;
 pub(crate) mod master;
+mod ordered_writes;
 pub(crate) mod pins;
 pub(crate) mod requests;
 pub(crate) mod scheduler;

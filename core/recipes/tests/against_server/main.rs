@@ -47,6 +47,7 @@ mod queue {
 }
 
 mod tasks {
+    mod batches;
     mod cancellation;
     mod capacity;
     mod claim;

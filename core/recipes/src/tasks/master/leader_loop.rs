@@ -14,8 +14,6 @@ use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
 use futures::future::join;
-use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
-use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::internal::watch_tree_with_sequential_data;
 use pinfold_client::{Client, Error, EventKind, SessionState, Stat, Watch, WatchEvent};
 use tokio::sync::watch;
@@ -29,19 +27,20 @@ use crate::base::session::{ErrorClass, classify};
 use crate::lock::election::Leadership;
 use crate::tasks::layout::{Layout, QueueNode, RecordKind};
 use crate::tasks::master::assignment_request::Answer;
-use crate::tasks::master::backlog::Ready;
 use crate::tasks::master::backlog::hidden::HiddenTasks;
 use crate::tasks::master::call_receipts::ReceiptKeeper;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::expiry::Expiry;
 use crate::tasks::master::failed_tasks::FailedTasks;
 use crate::tasks::master::limiter::WindowWrite;
+use crate::tasks::master::ordered_writes::{Fault, OrderedWrites, Planned, Unconfirmed};
 use crate::tasks::master::requests::{Reply, is_deposed};
 use crate::tasks::master::scheduler::{Action, AssignFailure, Scheduler};
 use crate::tasks::master::schedules::Submitter;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::clock::refresh_server_time;
+use crate::tasks::operations::controls::Controls;
 use crate::tasks::operations::job_log;
 use crate::tasks::operations::reclaim::Reclaimed;
 use crate::tasks::operations::retention::RetentionSweep;
@@ -167,6 +166,8 @@ impl LeaderLoop<'_> {
             Err(error) => return Err(TermEnd::Failed(error)),
         };
         let mut out = Vec::new();
+        let check = self.leadership.check();
+        let writes = OrderedWrites::new(self.client, self.layout, check, scan.assign_version);
         *scheduler = Scheduler::from_scan(scan, scheduler, Instant::now(), &mut out);
 
         // Retention relies on the watch, so it starts over after a disconnect too.
@@ -185,7 +186,7 @@ impl LeaderLoop<'_> {
             biased;
             never = self.expire(&sweep, &expiries) => match never {},
             never = expiries.receipts.run(&sweep) => match never {},
-            followed = self.follow(scheduler, watch, states, out) => followed,
+            followed = self.follow(scheduler, watch, writes, states, out) => followed,
         }
     }
 
@@ -254,19 +255,17 @@ impl LeaderLoop<'_> {
                 Ok(disconnected)
             }
             Reply::PageFetched(request, outcome) => self.handle_page(scheduler, &request, outcome),
-            Reply::Assigned { worker, ready, outcome } => {
-                self.handle_assigned(scheduler, &worker, ready, outcome, out)
+            Reply::Assigned { assignments, outcome: Ok(()) } => {
+                self.handle_assigned(scheduler, assignments, out);
+                Ok(false)
+            }
+            Reply::Assigned { assignments, outcome: Err(unconfirmed) } => {
+                self.handle_unconfirmed(scheduler, assignments, unconfirmed, out)
             }
             Reply::WindowsWritten { writes, outcome } => {
                 self.handle_windows_written(scheduler, writes, outcome)
             }
-            Reply::ControlsRead(outcome) => {
-                let controls = self.classify_outcome(outcome, &self.layout.functions())?.value;
-                // If the read has failed, a new scan reads the controls.
-                let Some(controls) = controls else { return Ok(true) };
-                scheduler.on_controls_read(controls);
-                Ok(false)
-            }
+            Reply::ControlsRead(outcome) => self.handle_controls(scheduler, outcome),
             Reply::WorkerRead { worker, outcome } => {
                 let Classified { value: head, disconnected } =
                     self.classify_outcome(outcome, &worker)?;
@@ -316,26 +315,56 @@ impl LeaderLoop<'_> {
         }
     }
 
-    /// Handles the reply to an assignment. Returns `true` if the connection was lost.
+    /// Handles the reply to a read of the controls. Returns `true` if a new scan must read them.
+    fn handle_controls(
+        &self,
+        scheduler: &mut Scheduler,
+        outcome: Result<Controls, Error>,
+    ) -> Result<bool, TermEnd> {
+        let controls = self.classify_outcome(outcome, &self.layout.functions())?.value;
+        let Some(controls) = controls else { return Ok(true) };
+        scheduler.on_controls_read(controls);
+        Ok(false)
+    }
+
     fn handle_assigned(
         &self,
         scheduler: &mut Scheduler,
-        worker: &str,
-        ready: Ready,
-        outcome: Result<(), Error>,
+        assignments: Vec<Planned>,
+        out: &mut Vec<Action>,
+    ) {
+        for Planned { worker, ready } in assignments {
+            if ready.head.scheduling.ordinary
+                && is_planted(self.client, Failpoint::WithdrawOrdinary)
+            {
+                out.push(Action::Withdraw { worker: worker.clone(), task: ready.task.clone() });
+            }
+            scheduler.on_assign_reply(&worker, ready, None, out);
+        }
+    }
+
+    /// Handles a multi of assignments that has failed. Returns `true` if a new scan is needed.
+    fn handle_unconfirmed(
+        &self,
+        scheduler: &mut Scheduler,
+        assignments: Vec<Planned>,
+        Unconfirmed { error, fault }: Unconfirmed,
         out: &mut Vec<Action>,
     ) -> Result<bool, TermEnd> {
-        if let Err(error) = outcome {
+        for Planned { worker, ready } in &assignments {
             job_log::not_assigned(&ready.task, worker, &error);
-            let Some(failure) = self.classify_assign_error(error)? else { return Ok(true) };
-            scheduler.on_assign_reply(worker, ready, Some(failure), out);
-            return Ok(false);
         }
-        if ready.head.scheduling.ordinary && is_planted(self.client, Failpoint::WithdrawOrdinary) {
-            out.push(Action::Withdraw { worker: worker.to_owned(), task: ready.task.clone() });
+        if matches!(fault, Fault::Master) {
+            return Ok(self.classify_outcome::<()>(Err(error), "")?.disconnected);
         }
-        scheduler.on_assign_reply(worker, ready, None, out);
-        Ok(false)
+        for (position, Planned { worker, ready }) in assignments.into_iter().enumerate() {
+            let failure = match &fault {
+                Fault::Assignment(rejected, failure) if *rejected == position => failure.clone(),
+                _ => AssignFailure::RolledBack,
+            };
+            scheduler.on_assign_reply(&worker, ready, Some(failure), out);
+        }
+        Ok(matches!(fault, Fault::UnknownVersion))
     }
 
     /// Handles the reply to a reclaim or a withdrawal. Returns `true` if the connection was lost.
@@ -423,35 +452,6 @@ impl LeaderLoop<'_> {
                 Ok(Classified { value: None, disconnected: false })
             }
         }
-    }
-
-    /// Returns the reason why an assignment was rejected, or `None` if the connection was lost.
-    fn classify_assign_error(&self, error: Error) -> Result<Option<AssignFailure>, TermEnd> {
-        match classify(&error) {
-            ErrorClass::Session => return Err(TermEnd::Failed(error)),
-            ErrorClass::Connection => return Ok(None),
-            ErrorClass::Rejected if is_deposed(&error) => return Err(deposed()),
-            ErrorClass::Rejected => {}
-        }
-        if let Some(key) = error.path().and_then(|path| self.layout.parse_window_path(path)) {
-            match error.kind() {
-                Protocol(NodeExists) => return Ok(Some(AssignFailure::WindowExists(key))),
-                Protocol(NoNode) => return Ok(Some(AssignFailure::WindowMissing(key))),
-                _ => {}
-            }
-        }
-
-        // The indices are those of the multi in `Requests::assign`.
-        Ok(Some(match (error.op_index(), error.kind()) {
-            (Some(1), Protocol(NoNode)) => AssignFailure::WorkerGone,
-            (Some(2), Protocol(NoNode)) => AssignFailure::TaskGone,
-            (Some(2), Protocol(BadVersion)) => AssignFailure::TaskChanged,
-            (Some(3), Protocol(NoNode)) => AssignFailure::ParentMissing,
-            _ => {
-                tracing::warn!(%error, "cannot assign a task; retrying later");
-                AssignFailure::Rejected
-            }
-        }))
     }
 }
 

@@ -3,34 +3,33 @@
 //! Each action needs one request or a short sequence of them. A write that moves a task or deletes
 //! a znode checks the master's candidate znode in the same multi.
 
-use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use futures::future::{Either, FutureExt, try_join_all};
+use futures::future::{Either, try_join_all};
 use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
 use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::internal::{HeadPage, HeadRange, read_head_page};
 use pinfold_client::{Client, CreateMode, Error, MultiOp, Stat};
 use tokio::sync::Semaphore;
 
-use crate::base::bulk::{self, PendingWrite, window};
+use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::payload::{decode, encode};
+use crate::base::payload::decode;
 use crate::base::registration::replacement;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::master::backlog::{Expired, PageRequest, Ready, decode_ready};
 use crate::tasks::master::event::MasterEvent;
-use crate::tasks::master::limiter::{WindowWrite, WriteKind};
+use crate::tasks::master::limiter::WindowWrite;
+use crate::tasks::master::ordered_writes::{OrderedWrites, Planned, Unconfirmed};
 use crate::tasks::master::scheduler::Action;
 use crate::tasks::master::step::{Finding, Step, StepRunner};
 use crate::tasks::master::workers::AssignmentTerms;
 use crate::tasks::model::deadlines::{FoundStarts, Overdue};
-use crate::tasks::operations::clock::now;
 use crate::tasks::operations::controls::{Controls, read_controls};
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::job_log;
@@ -40,9 +39,7 @@ use crate::tasks::operations::settlement::{
 };
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{
-    Cause, DeadHead, TaskHead, TaskId, WorkerHead, assigned_head, worker_head,
-};
+use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId, WorkerHead, worker_head};
 
 /// The maximum number of `assign/<id>` znodes that are deleted concurrently. Vanished workers may
 /// have left thousands.
@@ -56,10 +53,10 @@ pub(crate) enum Reply {
     Fetched(TaskId, u64, Result<Option<Ready>, Error>),
     /// The headers of listed tasks, or `None` if the server has no such pages.
     PageFetched(PageRequest, Result<Option<HeadPage>, Error>),
+    /// The reply to one multi of assignments.
     Assigned {
-        worker: String,
-        ready: Ready,
-        outcome: Result<(), Error>,
+        assignments: Vec<Planned>,
+        outcome: Result<(), Unconfirmed>,
     },
     WindowsWritten {
         writes: Vec<WindowWrite>,
@@ -104,45 +101,52 @@ pub(crate) enum Reply {
     Event(Result<Option<MasterEvent>, Error>),
 }
 
+impl Reply {
+    /// Returns the number of actions that this reply answers.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Reply::Assigned { assignments, .. } => assignments.len(),
+            _ => 1,
+        }
+    }
+
+    /// Returns the last task of a page that has not reached the end of its range.
+    pub(crate) fn page_continues_after(&self) -> Option<TaskId> {
+        let Reply::PageFetched(_, Ok(Some(page))) = self else { return None };
+        TaskId::parse(page.continues_after()?)
+    }
+}
+
 type Request = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
 /// The requests that are in flight.
-#[derive(Default)]
-pub(crate) struct InFlight {
-    /// The server answers these writes in order, so only the first one is polled.
-    writes: VecDeque<(OrderedWrite, PendingWrite)>,
+pub(crate) struct InFlight<'a> {
+    pub(crate) writes: OrderedWrites<'a>,
     others: FuturesUnordered<Request>,
 }
 
-/// A write that the server applies in the order in which it was planned.
-enum OrderedWrite {
-    Assignment { worker: String, ready: Ready },
-    Windows(Vec<WindowWrite>),
-}
+impl<'a> InFlight<'a> {
+    pub(crate) fn new(writes: OrderedWrites<'a>) -> InFlight<'a> {
+        InFlight { writes, others: FuturesUnordered::new() }
+    }
 
-impl InFlight {
+    /// Returns the number of actions that have no reply yet.
     pub(crate) fn len(&self) -> usize {
         self.writes.len() + self.others.len()
     }
 }
 
-impl Stream for InFlight {
+impl Stream for InFlight<'_> {
     type Item = Reply;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Reply>> {
         if let Poll::Ready(Some(reply)) = self.others.poll_next_unpin(context) {
             return Poll::Ready(Some(reply));
         }
-        let Some((_, first)) = self.writes.front_mut() else {
-            return if self.others.is_empty() { Poll::Ready(None) } else { Poll::Pending };
-        };
-        let outcome = ready!(first.poll_unpin(context)).map(drop);
-        Poll::Ready(self.writes.pop_front().map(|(write, _)| match write {
-            OrderedWrite::Assignment { worker, ready } => {
-                Reply::Assigned { worker, ready, outcome }
-            }
-            OrderedWrite::Windows(writes) => Reply::WindowsWritten { writes, outcome },
-        }))
+        match self.writes.poll_reply(context) {
+            Poll::Ready(None) if !self.others.is_empty() => Poll::Pending,
+            reply => reply,
+        }
     }
 }
 
@@ -168,21 +172,19 @@ impl<'a> Requests<'a> {
         Requests { client, layout, check, max_attempts, lookups }
     }
 
-    /// Starts executing an action. The server applies assignments and writes of windows in the
-    /// order in which they were planned.
-    pub(crate) fn send(&self, creator: &Creator, action: Action, in_flight: &mut InFlight) {
+    /// Starts executing an action. The last assignments wait for [`OrderedWrites::flush`].
+    pub(crate) fn send(&self, creator: &Creator, action: Action, in_flight: &mut InFlight<'_>) {
+        if !matches!(action, Action::Assign { .. }) {
+            in_flight.writes.flush();
+        }
         let request = match action {
             Action::Emit(_) | Action::Fetch(_) => return,
-            Action::Assign { worker, ready, windows, precedence } => {
+            Action::Assign { worker, ready, windows, precedence, shares_token } => {
                 job_log::assigning(&ready.task, &worker, &ready.head, precedence);
-                let pending = self.assign(creator, &worker, &ready, &windows);
-                let write = OrderedWrite::Assignment { worker, ready };
-                return in_flight.writes.push_back((write, pending));
+                let planned = Planned { worker, ready };
+                return in_flight.writes.assign(creator, planned, &windows, shares_token);
             }
-            Action::WriteWindows(writes) => {
-                let pending = self.write_windows(creator, &writes);
-                return in_flight.writes.push_back((OrderedWrite::Windows(writes), pending));
-            }
+            Action::WriteWindows(writes) => return in_flight.writes.write_windows(creator, writes),
             Action::CreateWindowParent => self.create_parent(creator, &self.layout.limits()),
             Action::FetchPage(request) => self.fetch_page(request),
             Action::ReadControls => self.read_controls(),
@@ -245,56 +247,6 @@ impl<'a> Requests<'a> {
         let range = HeadRange::new(first.as_str(), last.as_str(), *whole_bytes);
         let pending = read_head_page(self.client, &self.layout.tasks(), range);
         Box::pin(async move { Reply::PageFetched(request, pending.await) })
-    }
-
-    fn assign(
-        &self,
-        creator: &Creator,
-        worker: &str,
-        ready: &Ready,
-        windows: &[WindowWrite],
-    ) -> PendingWrite {
-        let mut head = assigned_head(&ready.head, now(self.client));
-
-        // `assigned_head` clears the kind of assignment, which the scheduler has just chosen.
-        head.scheduling.offer = ready.head.scheduling.offer;
-        head.scheduling.ordinary = ready.head.scheduling.ordinary;
-        if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt)
-            && head.options.max_attempts == Some(1)
-        {
-            head.scheduling.offer = head.scheduling.assignments > 1;
-            head.scheduling.ordinary = true;
-        }
-        head.options.exclusive &= !is_planted(self.client, Failpoint::OutageIgnoresSuccessors);
-
-        // One multi moves the task and updates its rate limits, so a crash cannot separate them.
-        // It fails if this master is deposed, the worker has left or the task has changed.
-        // `is_deposed` and `classify_assign_error` tell these apart by the operation's index.
-        let assignment = self.layout.assignment(worker, &ready.task);
-        let removal = [
-            self.check.clone(),
-            MultiOp::Check { path: self.layout.worker(worker), version: -1 },
-            MultiOp::Delete { path: self.layout.task(&ready.task), version: ready.version },
-        ];
-        let creation = creator.assignment_ops(assignment, &head, &ready.payload);
-        let windows = windows.iter().map(|write| self.window_op(creator, write));
-        let ops = removal.into_iter().chain(creation).chain(windows);
-        bulk::multi_in_order(self.client, ops.collect())
-    }
-
-    fn window_op(&self, creator: &Creator, WindowWrite { kind, record }: &WindowWrite) -> MultiOp {
-        let path = self.layout.window(&record.key, record.period_ms);
-        match kind {
-            WriteKind::Create => creator.persistent_op(path, encode(record, b"")),
-            WriteKind::Set => MultiOp::set(path, encode(record, b""), -1),
-            WriteKind::Delete => MultiOp::Delete { path, version: -1 },
-        }
-    }
-
-    fn write_windows(&self, creator: &Creator, writes: &[WindowWrite]) -> PendingWrite {
-        let ops = writes.iter().map(|write| self.window_op(creator, write));
-        let ops = std::iter::once(self.check.clone()).chain(ops).collect();
-        bulk::multi_in_order(self.client, ops)
     }
 
     fn read_assignment(&self, worker: String, task: TaskId) -> Request {

@@ -70,6 +70,8 @@ pub(crate) struct Scheduler {
     /// The time at which to plan again, if a time limit holds back a task.
     replan_at: Option<Instant>,
     is_paused: bool,
+    /// Whether assignments must wait, because they would overtake those that are being rolled back.
+    pub(crate) awaits_rollback: bool,
     /// Whether to omit the events that would be reported for every task.
     pub(crate) is_muted: bool,
     unknown_functions: UnknownFunctions,
@@ -127,6 +129,7 @@ impl Scheduler {
             ranking: None,
             replan_at: None,
             is_paused: false,
+            awaits_rollback: false,
             is_muted: false,
             unknown_functions: UnknownFunctions::default(),
             owners: Owners::default(),
@@ -589,7 +592,11 @@ impl Scheduler {
                 self.rejections.record(self.now);
                 self.backlog.put_back(ready);
             }
-            Some(AssignFailure::WorkerGone | AssignFailure::WindowExists(_)) => {
+            Some(
+                AssignFailure::WorkerGone
+                | AssignFailure::WindowExists(_)
+                | AssignFailure::RolledBack,
+            ) => {
                 self.backlog.put_back(ready);
             }
             Some(AssignFailure::Rejected) => {

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::tasks::master::backlog::{AbilitySets, Candidate, LaneId, Ready};
 use crate::tasks::master::strategy::{Strategy, WaitingTask, WorkerLoad};
 use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
-use crate::tasks::model::offers::{Downloads, MAX_PREFETCHED_PAYLOAD};
+use crate::tasks::model::offers::Downloads;
 use crate::tasks::model::placement::{Objection, Throttle, acceptable, preferred};
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::links::Links;
@@ -183,9 +183,6 @@ pub(crate) struct Workers {
     pub(crate) states: BTreeMap<String, WorkerState>,
     /// The worker that is reserved for each lane of isolated attempts.
     pub(crate) reservations: BTreeMap<LaneId, Reservation>,
-    /// Whether the current planning pass has found a task that is too large to prefetch and has no
-    /// slot. Later tasks are then not prefetched, because they would keep every slot taken.
-    pub(crate) awaits_slot: bool,
     /// Whether the prefetched tasks have been divided since the registrations last changed.
     pub(super) has_shared_prefetch: bool,
 }
@@ -248,7 +245,7 @@ impl Workers {
         waited: Duration,
         now: Instant,
     ) -> Eligible<'_> {
-        let Workers { states, reservations, awaits_slot, .. } = self;
+        let Workers { states, reservations, .. } = self;
         let lane = &candidate.lane;
         let capable = states.iter().filter(|(_, state)| state.is_capable(groups));
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
@@ -283,10 +280,7 @@ impl Workers {
         pool.retain(|(_, (_, state))| state.downloads.admits(ready.payload.len()));
 
         // A task only waits at a busy worker if no other worker can start it at once.
-        if !prefer(&mut pool, WorkerState::has_free_slot) && !pool.is_empty() {
-            *awaits_slot |= ready.payload.len() > MAX_PREFETCHED_PAYLOAD;
-            pool.retain(|_| !*awaits_slot);
-        }
+        prefer(&mut pool, WorkerState::has_free_slot);
         let mut free = Vec::with_capacity(pool.len());
         free.extend(preferred(pool).filter_map(|(id, state)| state.as_load(id)));
         Eligible { free, may_change }

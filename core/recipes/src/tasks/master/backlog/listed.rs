@@ -1,6 +1,6 @@
 //! Reads the tasks that a master has found in a listing, beside those that arrive meanwhile.
 //!
-//! It asks for pages of headers, one at a time, so the payloads of tasks that cannot run soon are
+//! It asks for one page of headers after another, so the payloads of tasks that cannot run soon are
 //! not transferred. On a server without such pages, the listed tasks share the ordinary reads.
 
 use super::{Backlog, Slot, Source};
@@ -16,8 +16,9 @@ const WHOLE_RECORD_BYTES: u16 = 4_096;
 pub(super) struct ListedTasks {
     pub(super) tasks: PackedMap<CompactId>,
     pub(super) lacks_pages: bool,
-    is_page_in_flight: bool,
-    /// The size of the cache when the last page was requested.
+    /// The number of pages that have been requested and not finished.
+    open_pages: usize,
+    /// The size of the cache before the last finished page.
     cached_before: Option<usize>,
 }
 
@@ -38,20 +39,28 @@ impl Backlog {
         self.listed = Some(ListedTasks::default());
     }
 
-    /// Returns the page to read next, and counts it as in flight.
+    /// Returns the page to read next unless one is open, and counts it as open.
     pub(crate) fn next_page(&mut self) -> Option<PageRequest> {
-        let listed = self
-            .listed
-            .as_mut()
-            .filter(|listed| !listed.lacks_pages && !listed.is_page_in_flight)?;
-        let first = listed.tasks.first_key()?.expand();
+        let listed = self.listed.as_ref().filter(|listed| listed.open_pages == 0)?;
+        self.open_page(listed.tasks.first_key()?)
+    }
+
+    /// Returns the page that follows an open one whose last task is `last`, and counts it as open.
+    pub(crate) fn page_after(&mut self, last: &TaskId) -> Option<PageRequest> {
+        let last = CompactId::of(last)?;
+        let listed = self.listed.as_ref().filter(|listed| listed.open_pages == 1)?;
+        let first = listed.tasks.keys_from(last).find(|task| *task != last)?;
+        self.open_page(first)
+    }
+
+    fn open_page(&mut self, first: CompactId) -> Option<PageRequest> {
+        let listed = self.listed.as_mut().filter(|listed| !listed.lacks_pages)?;
         let last = listed.tasks.last()?.0.expand();
-        listed.is_page_in_flight = true;
-        let is_filling =
-            listed.cached_before.replace(self.bytes).is_none_or(|before| before < self.bytes);
+        listed.open_pages += 1;
+        let is_filling = listed.cached_before.is_none_or(|before| before < self.bytes);
         let wants_payloads = is_filling && self.bytes < self.budget;
         let whole_bytes = if wants_payloads { WHOLE_RECORD_BYTES } else { 0 };
-        Some(PageRequest { first, last, whole_bytes, generation: self.generation })
+        Some(PageRequest { first: first.expand(), last, whole_bytes, generation: self.generation })
     }
 
     /// Ends the read of a page, and returns the tasks that it `covers`. The caller must pass each
@@ -62,8 +71,10 @@ impl Backlog {
         covers: impl Fn(&TaskId) -> bool,
     ) -> Vec<(TaskId, u64)> {
         let Some(listed) = &mut self.listed else { return Vec::new() };
-        listed.is_page_in_flight = false;
+        listed.open_pages -= 1;
+        listed.cached_before = Some(self.bytes);
         let tasks = listed.tasks.keys().map(|task| (task.expand(), self.slots.get(task)));
+        let tasks = tasks.skip_while(|(task, _)| *task < request.first);
         let covered = tasks.take_while(|(task, _)| *task <= request.last && covers(task));
         let covered = covered.filter_map(|(task, slot)| Some((task, slot?.generation())));
         covered.filter(|(_, generation)| *generation <= request.generation.into()).collect()

@@ -15,6 +15,7 @@ use super::{LeaderLoop, QueueWatch, TermEnd};
 use crate::base::bulk::window;
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::backlog::hidden::HiddenReply;
+use crate::tasks::master::ordered_writes::OrderedWrites;
 use crate::tasks::master::requests::{InFlight, Reply, Requests};
 use crate::tasks::master::scheduler::{Action, Scheduler};
 use crate::tasks::operations::clock::poller::ClockReadings;
@@ -29,7 +30,7 @@ struct Traffic<'a, Fetch: Future> {
     /// obsolete. They end in order, so that no task enters the backlog before an older one of its
     /// key.
     fetches: FuturesOrdered<Fetch>,
-    in_flight: InFlight,
+    in_flight: InFlight<'a>,
     unsent: Unsent<'a>,
     /// Requests beyond this number are queued, because `IN_FLIGHT_FULL` would force a new scan.
     max_in_flight: usize,
@@ -43,6 +44,16 @@ impl<Fetch: Future> Traffic<'_, Fetch> {
         let room = if self.disconnected { 0 } else { self.max_in_flight - self.in_flight.len() };
         self.unsent
             .send(room, |creator, action| requests.send(creator, action, &mut self.in_flight));
+        self.in_flight.writes.flush();
+    }
+
+    /// Returns `true` until all assignments that were planned before a rollback have failed.
+    fn awaits_rollback(&mut self) -> bool {
+        let writes = &mut self.in_flight.writes;
+        if writes.is_rolling_back() && !self.unsent.has_assignments() {
+            writes.restart_if_idle();
+        }
+        writes.is_rolling_back()
     }
 }
 
@@ -62,6 +73,7 @@ impl LeaderLoop<'_> {
         &self,
         scheduler: &mut Scheduler,
         mut watch: QueueWatch<'_>,
+        writes: OrderedWrites<'_>,
         states: &mut watch::Receiver<SessionState>,
         mut out: Vec<Action>,
     ) -> Result<(), TermEnd> {
@@ -69,7 +81,7 @@ impl LeaderLoop<'_> {
             Requests::new(self.client, self.layout, self.leadership.check(), self.max_attempts);
         let mut traffic = Traffic {
             fetches: FuturesOrdered::new(),
-            in_flight: InFlight::default(),
+            in_flight: InFlight::new(writes),
             unsent: Unsent::new(self.client, self.layout),
             max_in_flight: window(self.client, usize::MAX),
             disconnected: false,
@@ -81,6 +93,7 @@ impl LeaderLoop<'_> {
         self.handle_events(scheduler, &mut watch, &mut out);
         loop {
             if !traffic.disconnected {
+                scheduler.awaits_rollback = traffic.awaits_rollback();
                 scheduler.plan(self.strategy, &mut out);
             }
             work += out.len() + 1;
@@ -114,7 +127,16 @@ impl LeaderLoop<'_> {
 
             let received =
                 self.receive(scheduler, &mut watch, &mut traffic, states, &mut clock).await;
-            work += received.replies.len();
+            work += received.replies.iter().map(Reply::len).sum::<usize>();
+
+            // The server prepares the next page of the backlog while the master decodes this one.
+            if let Some(last) = received.replies.iter().find_map(Reply::page_continues_after)
+                && let Some(request) = scheduler.backlog.page_after(&last)
+            {
+                traffic.unsent.push(Action::FetchPage(request));
+                traffic.send(&requests);
+                tokio::task::yield_now().await;
+            }
             traffic.disconnected |= self.apply(scheduler, &mut watch, received, &mut out)?;
         }
     }

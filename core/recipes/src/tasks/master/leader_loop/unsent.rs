@@ -27,6 +27,10 @@ impl<'a> Unsent<'a> {
         self.actions.push_back(action);
     }
 
+    pub(super) fn has_assignments(&self) -> bool {
+        self.actions.iter().any(|action| matches!(action, Action::Assign { .. }))
+    }
+
     /// Passes up to `room` actions to `send`, or none until [`Unsent::read_acl`] has completed.
     pub(super) fn send(&mut self, room: usize, mut send: impl FnMut(&Creator, Action)) {
         let just_read = self.creator.take();

@@ -20,6 +20,8 @@ pub(crate) enum Action {
         /// The writes that record the assignment in the windows of its rate limits.
         windows: Vec<WindowWrite>,
         precedence: Precedence,
+        /// Whether other assignments may have the same multi, and so the same fencing token.
+        shares_token: bool,
     },
     /// Updates or deletes the znodes of windows in one multi.
     WriteWindows(Vec<WindowWrite>),
@@ -98,6 +100,8 @@ pub(crate) enum AssignFailure {
     TaskChanged,
     /// The task is no longer waiting.
     TaskGone,
+    /// Another assignment of the same multi or of an earlier one has failed.
+    RolledBack,
     /// The server rejected the request for another reason, such as a full quota. The scheduler
     /// retries after a delay.
     Rejected,

@@ -55,7 +55,7 @@ impl Scheduler {
 
         self.replan_at = None;
         let read_progress = self.backlog.read_progress();
-        if !self.is_paused && !self.workers.states.is_empty() {
+        if !self.is_paused && !self.awaits_rollback && !self.workers.states.is_empty() {
             self.assign_once_ranked(read_progress, strategy, out);
         }
 
@@ -114,7 +114,6 @@ impl Scheduler {
         if !self.backlog.has_served_tasks() {
             return;
         }
-        self.workers.awaits_slot = false;
         self.workers.share_prefetch();
         let mut selection = self.selection.take().unwrap_or_default();
         selection.begin(&self.backlog, self.workers.groups_with_room());
@@ -253,6 +252,8 @@ impl Scheduler {
         let function_limit = self.functions.limit(lane.needs.function());
         let is_ordinary =
             function_limit.is_none() && ready.head.may_be_ordinary(ready.payload.len());
+        let shares_token =
+            is_ordinary && state.head.as_ref().is_some_and(|head| head.shares_tokens);
         ready.head.options.exclusive |= function_limit.is_some_and(|limit| limit.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary;
@@ -270,6 +271,7 @@ impl Scheduler {
         let limits = ready.limit.iter().chain(function_limit);
         let windows = self.limiter.acquire(&ready.task, generation, worker, limits, self.now);
         let precedence = candidate.precedence;
-        out.push(Action::Assign { worker: worker.to_owned(), ready, windows, precedence });
+        let worker = worker.to_owned();
+        out.push(Action::Assign { worker, ready, windows, precedence, shares_token });
     }
 }

@@ -51,6 +51,8 @@ pub(crate) struct QueueSnapshot {
     pub(crate) windows: Vec<WindowRecord>,
     pub(crate) controls: Controls,
     pub(crate) is_paused: bool,
+    /// The version of the znode `assign`.
+    pub(crate) assign_version: i32,
 }
 
 impl Default for QueueSnapshot {
@@ -63,6 +65,7 @@ impl Default for QueueSnapshot {
             windows: Vec::new(),
             controls: Controls::new(),
             is_paused: false,
+            assign_version: 0,
         }
     }
 }

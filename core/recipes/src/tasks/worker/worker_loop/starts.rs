@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use super::WorkerLoop;
 use crate::base::bulk::batch_limit;
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::encode;
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::operations::settlement::is_conflict_at;
@@ -93,7 +94,8 @@ impl StartWriter {
         })?;
         keys.extend_from_slice(&checked);
         keys.sort_unstable();
-        let record = self.record_with(&keys);
+        let mut record = self.record_with(&keys);
+        record.last.take_if(|_| is_planted(client, Failpoint::RecordWholeMulti));
 
         // The write must come last, because `recover` uses the index of a failed operation as an
         // index into `checked`.

@@ -482,17 +482,13 @@ fn worker_prefetches_only_when_no_other_worker_has_a_free_slot() {
 }
 
 #[test]
-fn large_task_waits_for_a_free_slot_and_is_not_overtaken() {
-    let mut scheduler = scheduler(&[("a", 1)], 0);
-    let abilities = vec!["gpu".to_owned()];
-    let head = WorkerHead { capacity: 1, prefetch: 2, abilities, ..WorkerHead::default() };
-    scheduler.on_worker_read("a", Some(head), &mut Vec::new());
-    scheduler.add(1..=2, |ready| {
-        ready.payload = vec![0; 20_000].into();
-        ready.head.options.needs = vec!["gpu".to_owned()].into();
-    });
-    scheduler.add(3..=9, |_| {});
-    assert_eq!(scheduler.step(), "1a");
-    scheduler.complete("a", 1);
-    assert_eq!(scheduler.step(), "2a 3a 4a");
+fn large_tasks_are_prefetched_in_order_up_to_the_limit_on_downloads() {
+    for (bytes, expected) in [(20_000, 5), (400_000, 3)] {
+        let mut scheduler = scheduler(&[("a", 1)], 0);
+        let head = WorkerHead { capacity: 1, prefetch: 4, ..WorkerHead::default() };
+        scheduler.on_worker_read("a", Some(head), &mut Vec::new());
+        scheduler.add(1..=9, |ready| ready.payload = vec![0; bytes].into());
+        let assigned: Vec<_> = scheduler.assignments().into_iter().map(|(task, ..)| task).collect();
+        assert_eq!(assigned, Vec::from_iter(1..=expected), "{bytes} bytes");
+    }
 }

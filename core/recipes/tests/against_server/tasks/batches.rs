@@ -1,0 +1,158 @@
+//! Tests which assignments a master combines in one multi, and that a rejection keeps their order.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use pinfold_client::{Acl, Client, CreateMode, Perms};
+use pinfold_recipes::{
+    KeyLimit, Master, MasterOptions, Strategy, TaskId, TaskOptions, TaskQueue, WaitingTask, Worker,
+    WorkerLoad,
+};
+
+use crate::fixture::{Fixture, connect, next_assignment, start_master, start_worker};
+
+/// The number of waiting tasks, which needs several multis.
+const BACKLOG: usize = 200;
+
+/// A queue with an idle worker that has room for the whole backlog, and without a master.
+struct Scene {
+    fixture: Fixture,
+    root: String,
+    client: Client,
+    queue: TaskQueue,
+    worker: Worker,
+}
+
+impl Scene {
+    async fn start() -> Scene {
+        let fixture = Fixture::start();
+        let (root, client) = (fixture.root("batches"), fixture.client().await);
+        let queue = TaskQueue::new(client.clone(), &root);
+        let worker = start_worker(&client, &root, "w", 2 * BACKLOG as u32).await;
+        Scene { fixture, root, client, queue, worker }
+    }
+
+    async fn submit(&self, options: TaskOptions) -> Vec<TaskId> {
+        let batch = vec![(Bytes::new(), options); BACKLOG];
+        self.queue.submit_batch_with(batch).await.expect("submit")
+    }
+
+    /// Checks that the worker receives `tasks` in order, and returns their distinct tokens.
+    async fn expect_in_order(&self, tasks: &[TaskId]) -> BTreeSet<i64> {
+        let mut tokens = BTreeSet::new();
+        for task in tasks {
+            let assignment = next_assignment(&self.worker).await;
+            assert_eq!((&assignment.task, assignment.attempt), (task, 1));
+            tokens.insert(assignment.token);
+        }
+        tokens
+    }
+}
+
+#[tokio::test]
+async fn backlog_of_ordinary_tasks_needs_few_writes() {
+    let scene = Scene::start().await;
+    let tasks = scene.submit(TaskOptions::new()).await;
+    let _master = start_master(&scene.client, &scene.root, "m").await;
+    assert_eq!(scene.expect_in_order(&tasks).await.len(), BACKLOG.div_ceil(64));
+}
+
+#[tokio::test]
+async fn each_task_of_a_limit_key_has_its_own_token() {
+    let scene = Scene::start().await;
+    let key = "customer".to_owned();
+    let limit = KeyLimit { key, max_running: BACKLOG as u32, max_starts: 0, period_ms: 0 };
+    let tasks = scene.submit(TaskOptions::new().limit(limit)).await;
+    let _master = start_master(&scene.client, &scene.root, "m").await;
+    assert_eq!(scene.expect_in_order(&tasks).await.len(), BACKLOG);
+}
+
+#[tokio::test]
+async fn worker_that_does_not_announce_shared_tokens_gets_none() {
+    let Scene { fixture: _fixture, root, client, queue, worker } = Scene::start().await;
+    let registration = format!("{root}/workers/w");
+    let (record, _) = client.get(&registration).await.unwrap();
+    let record = str::from_utf8(&record).unwrap().replace(r#","shares_tokens":true"#, "");
+    worker.stop().await.unwrap();
+    let mode = CreateMode::Ephemeral;
+    client.create(&registration, record, mode, &Acl::open_unsafe()).await.unwrap();
+    let tasks = queue.submit_batch_with(vec![(Bytes::new(), TaskOptions::new()); 3]).await.unwrap();
+
+    let _master = start_master(&client, &root, "m").await;
+    let mut tokens = BTreeSet::new();
+    for task in &tasks {
+        let path = format!("{root}/assign/w/{task}");
+        if let (None, mut created) = client.exists_watch(&path).await.unwrap() {
+            created.next().await;
+        }
+        tokens.insert(client.exists(&path).await.unwrap().expect("assigned").czxid);
+    }
+    assert_eq!(tokens.len(), tasks.len());
+}
+
+/// Deletes a task that the master has already planned to assign, before that is sent.
+#[derive(Debug)]
+struct DeleteBehind {
+    hosts: String,
+    /// The task whose planning causes the deletion.
+    trigger: TaskId,
+    path: String,
+}
+
+impl Strategy for DeleteBehind {
+    fn choose(&self, task: &WaitingTask<'_>, _: &[WorkerLoad<'_>]) -> Option<usize> {
+        if *task.task == self.trigger {
+            // The trigger is planned again after the rollback, when the znode is already gone.
+            let delete = async { drop(connect(&self.hosts).await.delete(&self.path, -1).await) };
+            std::thread::scope(|scope| {
+                scope.spawn(|| tokio::runtime::Runtime::new().unwrap().block_on(delete));
+            });
+        }
+        Some(0)
+    }
+}
+
+#[tokio::test]
+async fn later_multis_do_not_overtake_a_rejected_one() {
+    let scene = Scene::start().await;
+    let mut tasks = scene.submit(TaskOptions::new()).await;
+    let strategy = DeleteBehind {
+        hosts: scene.fixture.hosts.clone(),
+        trigger: tasks[BACKLOG - 1].clone(),
+        path: format!("{}/tasks/{}", scene.root, tasks.remove(70)),
+    };
+    let options = MasterOptions { strategy: Some(Arc::new(strategy)), ..MasterOptions::new("m") };
+    let _master = Master::start(&scene.client, &scene.root, options).await.unwrap();
+    scene.expect_in_order(&tasks).await;
+}
+
+#[tokio::test]
+async fn master_continues_after_another_client_has_written_assign() {
+    let scene = Scene::start().await;
+    let tasks = scene.submit(TaskOptions::new()).await;
+    let _master = start_master(&scene.client, &scene.root, "m").await;
+    scene.expect_in_order(&tasks).await;
+
+    scene.client.set(&format!("{}/assign", scene.root), "", -1).await.unwrap();
+    // The write can pass for a rejected multi, so the order of these tasks is undefined.
+    let mut pending = BTreeSet::from_iter(scene.submit(TaskOptions::new()).await);
+    let mut tokens = BTreeSet::new();
+    while !pending.is_empty() {
+        let assignment = next_assignment(&scene.worker).await;
+        assert!(pending.remove(&assignment.task) && assignment.attempt == 1, "{assignment:?}");
+        tokens.insert(assignment.token);
+    }
+    assert!(tokens.len() < BACKLOG, "no multi is shared any more");
+}
+
+#[tokio::test]
+async fn master_that_may_not_write_assign_sends_each_assignment_by_itself() {
+    let scene = Scene::start().await;
+    let tasks = scene.submit(TaskOptions::new()).await;
+    let mut acl = Acl::open_unsafe();
+    acl[0].perms = Perms::ALL & !Perms::WRITE;
+    scene.client.set_acl(&format!("{}/assign", scene.root), &acl, -1).await.unwrap();
+    let _master = start_master(&scene.client, &scene.root, "m").await;
+    assert_eq!(scene.expect_in_order(&tasks).await.len(), BACKLOG);
+}
