@@ -106,6 +106,10 @@
 //! task is stuck. `checks/recipes/limits` checks that no key exceeds its `max_running` or
 //! `max_starts`.
 //!
+//! In [`Scenario::Drain`], bursts of short tasks are assigned in shared multis. Cancellations make
+//! the server reject some of those, and the workers' connections pause or fail within their events.
+//! `checks/recipes/drain` checks the order of the assignments, and what each start record covers.
+//!
 //! In both [`Scenario::Workers`] and [`Scenario::Jobs`], most workers are those of an App, with or
 //! without a supervisor, and their handlers need time to stop. `checks/recipes/handlers` compares
 //! the running handlers with each other, with their limits and with their worker's capacity.

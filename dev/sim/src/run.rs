@@ -50,6 +50,8 @@ pub enum Scenario {
     Submits,
     /// Tasks combine all options while operators repair them and masters keep changing
     Jobs,
+    /// Bursts of short tasks are assigned in batches, which are rejected or arrive in parts
+    Drain,
 }
 
 impl Scenario {
@@ -72,7 +74,7 @@ impl Scenario {
             Scenario::Recipes => 40_000,
             // A dead client's session must have time to become overdue.
             Scenario::Failover => 60_000,
-            Scenario::Workers => 2 * MIN_FAULT_PERIOD_MS + self.recovery_ms(),
+            Scenario::Workers | Scenario::Drain => 2 * MIN_FAULT_PERIOD_MS + self.recovery_ms(),
             Scenario::Capacity | Scenario::Submits | Scenario::Jobs => {
                 4 * MIN_FAULT_PERIOD_MS + self.recovery_ms()
             }

@@ -20,7 +20,7 @@ use crate::faults::schedule::ScheduledFault;
 use crate::run::{CLIENTS, CLOSING_MS, RunConfig, SPARES, Scenario};
 use crate::workload::operator::{self, Reconfiguration};
 use crate::workload::recipes::unreliable::{self, Script};
-use crate::workload::recipes::{capacity, jobs, submits};
+use crate::workload::recipes::{capacity, drain, jobs, submits};
 use crate::workload::{formats, probes, recipes, requests};
 use crate::world::actor::{Actor, STEP_MS};
 use crate::world::network::{Host, HostId, Network};
@@ -174,6 +174,10 @@ impl Simulation {
                 let (run_seed, bug) = (self.config.seed, self.config.bug);
                 actor.spawn(jobs::run(servers, host, (seed, number), (phase, run_seed), bug))
             }
+            Scenario::Drain => {
+                let (run_seed, bug) = (self.config.seed, self.config.bug);
+                actor.spawn(drain::run(servers, host, (seed, number), (phase, run_seed), bug))
+            }
         };
         (actor, id)
     }
@@ -218,7 +222,11 @@ impl Simulation {
     fn are_workers_idle(&self) -> bool {
         matches!(
             self.config.scenario,
-            Scenario::Workers | Scenario::Capacity | Scenario::Submits | Scenario::Jobs
+            Scenario::Workers
+                | Scenario::Capacity
+                | Scenario::Submits
+                | Scenario::Jobs
+                | Scenario::Drain
         ) && self.now_ms.is_multiple_of(1000)
             && self.recorder.with(|checks| {
                 checks.recipes.waiting.values().all(|count| *count == 0)
@@ -267,7 +275,9 @@ impl Simulation {
                 Scenario::Submits => checks.recipes.submits.check_end(),
                 Scenario::Jobs => checks.recipes.jobs.check_end(),
                 Scenario::Recipes => checks.recipes.check_end(self.config.closing_ms()),
-                Scenario::Workers | Scenario::Capacity => checks.recipes.tasks.check_end(),
+                Scenario::Workers | Scenario::Capacity | Scenario::Drain => {
+                    checks.recipes.tasks.check_end()
+                }
             }
         })?;
         match self.recorder.remaining_watch().filter(|_| self.config.scenario == Scenario::Recipes)

@@ -7,8 +7,8 @@
 mod common;
 
 use common::{
-    CAPACITY, DAMAGE, JOBS, LIFECYCLE, RECIPES, RECOVERY, REQUESTS, STORAGE, SUBMITS, WORKERS,
-    slow_disk_seeds,
+    CAPACITY, DAMAGE, DRAIN, JOBS, LIFECYCLE, RECIPES, RECOVERY, REQUESTS, STORAGE, SUBMITS,
+    WORKERS, slow_disk_seeds,
 };
 use pinfold_sim::{Bug, RunConfig, run};
 
@@ -114,6 +114,13 @@ fn planted_worker_bugs_are_caught() {
     assert_caught(WORKERS, 200, "ordinary-only-attempt", "2 times, and max_attempts is 1");
     assert_caught_by(WORKERS, 15..200, "withdraw-ordinary", "can overlap");
     assert_caught(WORKERS, 200, "free-revoked-slot", "but its capacity is");
+}
+
+#[test]
+fn planted_bugs_of_shared_multis_are_caught() {
+    // The order is only checked in the seeds without faults.
+    assert_caught_by(DRAIN, (0..200).step_by(4), "overtake-rollback", "before the older");
+    assert_caught(DRAIN, 200, "record-whole-multi", "has not received");
 }
 
 #[test]

@@ -6,8 +6,8 @@
 mod common;
 
 use common::{
-    CAPACITY, DAMAGE, JOBS, LIFECYCLE, RECIPES, RECOVERY, REQUESTS, STORAGE, SUBMITS, WORKERS,
-    slow_disk_seeds,
+    CAPACITY, DAMAGE, DRAIN, JOBS, LIFECYCLE, RECIPES, RECOVERY, REQUESTS, STORAGE, SUBMITS,
+    WORKERS, slow_disk_seeds,
 };
 use pinfold_sim::{Bug, Report, RunConfig, Scenario, run, run_range, run_with, schedule, shrink};
 
@@ -84,6 +84,12 @@ fn accepted_tasks_finish_at_a_quota_and_on_full_servers() {
 #[test]
 fn tasks_with_all_options_finish_while_operators_repair_them() {
     let report = assert_passes(JOBS, 3);
+    assert!(report.tasks > 300 && report.faults > 0, "{report:?}");
+}
+
+#[test]
+fn bursts_drain_although_their_multis_are_rejected_or_torn() {
+    let report = assert_passes(DRAIN, 2);
     assert!(report.tasks > 300 && report.faults > 0, "{report:?}");
 }
 

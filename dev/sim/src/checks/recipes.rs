@@ -8,6 +8,7 @@ pub(crate) mod assignments;
 pub(crate) mod barriers;
 pub(crate) mod caches;
 pub(crate) mod counter;
+pub(crate) mod drain;
 mod exactly_once;
 pub(crate) mod exclusion;
 pub(crate) mod functions;
@@ -26,6 +27,7 @@ use std::collections::BTreeMap;
 use assignments::{AssignmentId, Assignments};
 use barriers::Barriers;
 use counter::{Additions, COUNTER};
+use drain::DrainChecks;
 use exclusion::Exclusion;
 use functions::FunctionChecks;
 use handlers::{Handler, HandlerChecks};
@@ -85,6 +87,7 @@ pub(crate) struct RecipeChecks {
     pub(crate) barriers: Barriers,
     pub(crate) schedules: Schedules,
     pub(crate) workers: WorkerChecks,
+    pub(crate) drain: DrainChecks,
     pub(crate) limits: LimitChecks,
     functions: FunctionChecks,
     pub(crate) jobs: JobChecks,
@@ -108,6 +111,7 @@ impl RecipeChecks {
             let path = &*event.path;
             self.barriers.on_change(event, state)?;
             self.workers.on_change(event, &self.assignments, state)?;
+            self.drain.on_change(event, state)?;
             self.limits.on_change(event, entry.time_ms, state)?;
             self.functions.on_change(event, (entry, applied.zxid), state)?;
             match event.kind {

@@ -23,11 +23,13 @@ enum Planted {
     Capacity(&'static str),
     /// A failpoint in `core/recipes` that only affects tasks with limits, links or retries.
     Jobs(&'static str),
+    /// A failpoint in `core/recipes` that only affects assignments that share a multi.
+    Drain(&'static str),
 }
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 87] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 89] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -284,6 +286,16 @@ impl Bug {
             "the master withdraws an ordinary assignment from a live worker",
         ),
         (
+            "overtake-rollback",
+            Bug(Planted::Drain("overtake-rollback")),
+            "later assignments overtake those of a multi that the server has rejected",
+        ),
+        (
+            "record-whole-multi",
+            Bug(Planted::Drain("record-whole-multi")),
+            "a start record covers the assignments of a multi that have not arrived yet",
+        ),
+        (
             "free-revoked-slot",
             workers("free-revoked-slot"),
             "a worker frees the slot of a revoked task while its handler is still running",
@@ -482,6 +494,7 @@ impl Bug {
             Planted::Submits(_) => Scenario::Submits,
             Planted::Capacity(_) => Scenario::Capacity,
             Planted::Jobs(_) => Scenario::Jobs,
+            Planted::Drain(_) => Scenario::Drain,
         }
     }
 
@@ -505,7 +518,8 @@ impl Bug {
             | Planted::Workers(own)
             | Planted::Submits(own)
             | Planted::Capacity(own)
-            | Planted::Jobs(own) => own == name,
+            | Planted::Jobs(own)
+            | Planted::Drain(own) => own == name,
             Planted::Server(_) | Planted::Disk(_) => false,
         }
     }

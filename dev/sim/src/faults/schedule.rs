@@ -158,7 +158,7 @@ impl fmt::Display for ScheduledFault {
 pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
     let (seed, scenario) = (config.seed, config.scenario);
     let (servers, until_ms) = (config.initial_servers(), config.recovery_from_ms());
-    if matches!(scenario, Scenario::Capacity | Scenario::Jobs) && is_calm(seed) {
+    if matches!(scenario, Scenario::Capacity | Scenario::Jobs | Scenario::Drain) && is_calm(seed) {
         return Vec::new();
     }
     let mut random = Random::new(seed ^ 0xfa017);
@@ -204,7 +204,9 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
             }
             Scenario::Workers => worker_fault(&mut random, servers),
             Scenario::Jobs if random.one_in(3) => cut_off(&mut random),
-            Scenario::Capacity | Scenario::Jobs => limit_fault(&mut random, servers),
+            Scenario::Capacity | Scenario::Jobs | Scenario::Drain => {
+                limit_fault(&mut random, servers)
+            }
             Scenario::Submits => submit_fault(&mut random, servers),
             Scenario::Storage => disk_fault(&mut random, 1),
             Scenario::Lifecycle if random.one_in(2) => general_fault(&mut random, servers),
@@ -280,7 +282,7 @@ fn worker_fault(random: &mut Random, servers: u64) -> Fault {
     }
 }
 
-/// Returns `true` if this seed has no faults in the scenarios of capacity and jobs.
+/// Returns `true` if this seed has no faults in the scenarios `capacity`, `jobs` and `drain`.
 pub(crate) fn is_calm(seed: u64) -> bool {
     seed.is_multiple_of(4)
 }

@@ -7,6 +7,7 @@ mod caches;
 pub(crate) mod capacity;
 mod counter;
 mod deployments;
+pub(crate) mod drain;
 mod hosts;
 pub(crate) mod jobs;
 mod locks;

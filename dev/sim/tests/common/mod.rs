@@ -16,6 +16,7 @@ pub(crate) const WORKERS: RunConfig = RunConfig { scenario: Scenario::Workers, .
 pub(crate) const SUBMITS: RunConfig = RunConfig { scenario: Scenario::Submits, ..REQUESTS };
 pub(crate) const CAPACITY: RunConfig = RunConfig { scenario: Scenario::Capacity, ..REQUESTS };
 pub(crate) const JOBS: RunConfig = RunConfig { scenario: Scenario::Jobs, ..REQUESTS };
+pub(crate) const DRAIN: RunConfig = RunConfig { scenario: Scenario::Drain, ..REQUESTS };
 pub(crate) const STORAGE: RunConfig = RunConfig { scenario: Scenario::Storage, ..REQUESTS };
 
 /// Returns the seeds whose first fault is this variant of slow disks.

@@ -223,6 +223,9 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-jobs", "Simulate tasks with all options, and operators who repair them")
         .runs("sim --scenario jobs")
         .options("--quick-build --seeds 3..5", "--seeds 0..1000"),
+    Part::new("sim-drain", "Simulate batches of assignments that are rejected or arrive in parts")
+        .runs("sim --scenario drain")
+        .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")
         .options("--quick-build --seeds 4..6", "--seeds 0..1000"),

@@ -1,10 +1,11 @@
-//! Records each assignment of the `jobs` and `workers` scenarios, and how it has ended.
+//! Records each assignment of the `jobs`, `workers` and `drain` scenarios, and how it has ended.
 
 use std::collections::BTreeMap;
 
 use pinfold_state::{Applied, Body, Entry, StateMachine, TreeEventKind};
 use serde_json::Value;
 
+use super::drain::DRAIN;
 use super::jobs::JOBS;
 use super::workers::UNRELIABLE;
 
@@ -105,7 +106,9 @@ impl Assignments {
         use TreeEventKind::{Created, DataChanged, Deleted};
         for event in &applied.events {
             let split = |root| Some((root, event.path.strip_prefix(root)?));
-            let Some((root, rest)) = split(JOBS).or(split(UNRELIABLE)) else { continue };
+            let Some((root, rest)) = [JOBS, UNRELIABLE, DRAIN].into_iter().find_map(split) else {
+                continue;
+            };
             match (&rest.split('/').collect::<Vec<_>>()[1..], event.kind) {
                 (&["assign", worker, task], Created | DataChanged) => {
                     let Some(head) = read_head(state, &event.path) else { continue };

@@ -11,7 +11,7 @@ pub(crate) const BUSY: &str = "/cached/busy";
 const MAX_LAG: i32 = 75;
 
 /// Returns the sorted names of the children of `path`.
-fn children(state: &StateMachine, path: &str) -> Vec<String> {
+pub(super) fn children(state: &StateMachine, path: &str) -> Vec<String> {
     let mut names: Vec<String> = (state.get_children(path, &[]).into_iter())
         .flat_map(|(names, _)| names.into_iter().map(|name| name.to_string()))
         .collect();

@@ -1,5 +1,5 @@
 //! Runs a worker in the ways that users do: under a supervisor, in an App's process, or without an
-//! App. The `jobs` and `workers` scenarios supply the handlers.
+//! App. Each scenario supplies the handlers.
 
 mod attempt;
 

@@ -1,0 +1,79 @@
+//! Checks the assignments that share a multi, in the `drain` scenario.
+//!
+//! - In a run without faults, tasks are assigned in the order of their IDs, although the server
+//!   rejects some multis.
+//! - A start record covers only tasks that the worker's application has received. Any other would
+//!   lose an attempt in a crash without having run.
+
+use std::collections::BTreeSet;
+
+use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
+
+use super::assignments::{AssignmentId, read_head};
+use super::caches::children;
+
+/// The root of the task queue whose tasks arrive in bursts.
+pub(crate) const DRAIN: &str = "/drain";
+
+#[derive(Default)]
+pub(crate) struct DrainChecks {
+    pub(crate) checks_order: bool,
+    submitted: BTreeSet<String>,
+    /// The waiting tasks that have never been assigned.
+    unassigned: BTreeSet<String>,
+    /// The task that the previous event has removed from `unassigned`.
+    just_removed: Option<String>,
+    received: BTreeSet<AssignmentId>,
+}
+
+impl DrainChecks {
+    pub(crate) fn on_received(&mut self, id: AssignmentId) {
+        self.received.insert(id);
+    }
+
+    pub(crate) fn on_change(
+        &mut self,
+        event: &TreeEvent,
+        state: &StateMachine,
+    ) -> Result<(), String> {
+        use TreeEventKind::{Created, DataChanged, Deleted};
+        let Some(rest) = event.path.strip_prefix(DRAIN) else { return Ok(()) };
+        match (&rest.split('/').collect::<Vec<_>>()[1..], event.kind) {
+            (&["tasks", task], Created) if self.submitted.insert(task.to_owned()) => {
+                self.unassigned.insert(task.to_owned());
+            }
+            (&["tasks", task], Deleted) => self.just_removed = self.unassigned.take(task),
+            (&["assign", _, task], Created) => return self.check_order(task),
+            (&["assign", _], DataChanged) => return self.check_start_record(&event.path, state),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn check_order(&self, task: &str) -> Result<(), String> {
+        let is_first = self.just_removed.as_deref() == Some(task);
+        match self.unassigned.first() {
+            Some(oldest) if self.checks_order && is_first && oldest.as_str() < task => {
+                Err(format!("{task} was assigned before the older {oldest}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_start_record(&self, path: &str, state: &StateMachine) -> Result<(), String> {
+        let Some(record) = read_head(state, path) else { return Ok(()) };
+        let through = record["through"].as_i64().unwrap_or_default();
+        let except = record["except"].as_array().map_or(&[][..], Vec::as_slice);
+        for task in children(state, path) {
+            let token = state.exists(&format!("{path}/{task}"), &[]).map_or(0, |stat| stat.czxid);
+            let is_after_last = record["last"].as_str().is_some_and(|last| last < task.as_str());
+            let is_reached = token < through || (token == through && !is_after_last);
+            let is_covered = is_reached && !except.iter().any(|other| *other == *task);
+            verify!(
+                !is_covered || self.received.contains(&(token, task.clone())),
+                "the start record {record} covers {task}, which its worker has not received"
+            )?;
+        }
+        Ok(())
+    }
+}

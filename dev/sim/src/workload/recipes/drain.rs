@@ -1,0 +1,124 @@
+//! The workload of the `drain` scenario, in which short tasks are assigned in batches.
+//!
+//! Client 0 runs a master, submits bursts of tasks, and cancels some of them while they are being
+//! assigned. That makes the server reject multis while others are in flight. The other clients are
+//! workers whose connections are torn. A run without faults has a single worker.
+
+use std::future::pending;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use pinfold_client::Error;
+use pinfold_recipes::internal::HandlerOutcome;
+use pinfold_recipes::{Assignment, MasterOptions, TaskId, TaskOptions, TaskQueue};
+use tokio::time::sleep;
+
+use super::hosts::{Application, WorkerHost};
+use super::tasks::run_master;
+use super::{User, Waiting, options};
+use crate::checks::payload::{encode_result, last_u64};
+use crate::checks::recipes::drain::DRAIN;
+use crate::checks::recipes::handlers::HostKind;
+use crate::faults::schedule::is_calm;
+use crate::world::client::ClientWorld;
+use crate::world::network::Host;
+use crate::world::phase::CurrentPhase;
+use crate::{Bug, Random};
+
+const CAPACITY: u32 = 16;
+const MAX_BURST: u64 = 120;
+const CANCELLATIONS_PER_BURST: usize = 8;
+
+/// Runs the process of the client `number`. `run_seed` is the seed of the whole run.
+pub(crate) async fn run(
+    servers: String,
+    host: Host,
+    (seed, number): (u64, u64),
+    (phase, run_seed): (CurrentPhase, u64),
+    bug: Option<Bug>,
+) {
+    let mut random = Random::new(seed);
+    let world = ClientWorld::new(host.clone(), seed, bug);
+    let world = if number == 0 { world } else { world.torn() };
+    let options = options(servers, world, &mut random);
+    let mut user = User::connect_with(options, host, number, phase).await;
+    if number == 0 {
+        user.recorder.with(|checks| checks.recipes.drain.checks_order = is_calm(run_seed));
+        tokio::spawn(run_master((user.clone(), random.clone()), DRAIN, MasterOptions::new("m")));
+        tokio::spawn(submit(user.clone(), random));
+        return user.write_heartbeats().await;
+    }
+
+    let kinds = [HostKind::Plain, HostKind::InProcess, HostKind::Supervised];
+    let kind = if is_calm(run_seed) { HostKind::Plain } else { *random.pick(&kinds) };
+    while !user.phase.is_closing() && (number == 1 || !is_calm(run_seed)) {
+        let host = WorkerHost {
+            kind,
+            // The checks must learn of each task before its start is recorded.
+            uses_handover: false,
+            root: DRAIN,
+            functions: &[""],
+            id: format!("w{number}-{}", user.host.id),
+            capacity: CAPACITY,
+            session_timeout: user.client.session_timeout(),
+            retention: (None, None),
+        };
+        if let Err(error) = host.run(&user, &Handlers(user.clone()), pending(), &mut random).await {
+            user.recover("running a worker", error).await;
+        }
+    }
+    // Keep the session open, because closing it would hide leaked znodes.
+    pending().await
+}
+
+async fn submit(mut user: User, mut random: Random) {
+    // The run must not end while a submission is in flight.
+    let _submitting = Waiting::begin(&user.recorder, "the last submission");
+    while user.phase.is_busy() {
+        if let Err(error) = submit_burst(&mut user, &mut random).await {
+            user.recover("submitting tasks", error).await;
+        }
+        sleep(Duration::from_millis(500 + random.below(1_500))).await;
+    }
+}
+
+async fn submit_burst(user: &mut User, random: &mut Random) -> Result<(), Error> {
+    let queue = TaskQueue::new(user.client.clone(), DRAIN);
+    let burst = (0..=random.below(MAX_BURST)).map(|_| {
+        user.serial += 1;
+        (Bytes::copy_from_slice(&user.serial.to_be_bytes()), TaskOptions::new())
+    });
+    let tasks = queue.submit_batch_with(burst.collect()).await?;
+
+    let cancel = async |task: &TaskId, delay| {
+        sleep(delay).await;
+        queue.cancel(task, "").await
+    };
+    let cancellations: Vec<_> = (0..CANCELLATIONS_PER_BURST)
+        .map(|_| cancel(random.pick(&tasks), Duration::from_millis(random.below(60))))
+        .collect();
+    try_join_all(cancellations).await.map(drop)
+}
+
+#[derive(Clone)]
+struct Handlers(User);
+
+impl Application for Handlers {
+    async fn accept(&self, offer: &Assignment, _: &mut Random) -> bool {
+        let id = (offer.token, offer.task.to_string());
+        self.0.recorder.with(|checks| checks.recipes.drain.on_received(id));
+        true
+    }
+
+    /// Some handlers outlast the delay after which the worker records their start.
+    async fn handle(&self, task: &Assignment, random: &mut Random) -> HandlerOutcome {
+        sleep(Duration::from_millis(random.below(30))).await;
+        let serial = last_u64(&task.payload, 0).unwrap_or_default();
+        HandlerOutcome::Done(encode_result(serial, task.token).into())
+    }
+
+    fn ignores_stop(&self, _: &Assignment) -> bool {
+        false
+    }
+}
