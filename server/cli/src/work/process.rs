@@ -1,5 +1,6 @@
 //! Starts one child under a guard, exchanges messages with it, and reports its end.
 
+mod parser;
 mod socket;
 
 use std::ffi::OsString;
@@ -22,13 +23,12 @@ use tokio::process::{Child, Command};
 use tokio::sync::mpsc::{Sender, UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use self::parser::MessageParser;
 use self::socket::{ChildSocket, SocketEvent};
 use super::pool::{ChildExit, ChildId};
 use super::protocol::{ChildMessage, SupervisorMessage};
 use crate::commands::{GIVE_NOTICE, NOTICE_WANTED, clone_stdio, self_exe, send_streams};
 
-/// The maximum size of a message. It leaves room to report a result that is far too large as such.
-const MAX_MESSAGE_BYTES: usize = 64 << 20;
 /// How long a child may take to exit after it has closed its socket.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a guard to kill the descendants. If a process is blocked on a device, the
@@ -50,12 +50,25 @@ pub(super) fn reserve_descriptors(processes: usize) {
     }
 }
 
-/// Converts a deadline to the clock that all processes share.
-pub(super) fn to_monotonic_time(deadline: Instant) -> Duration {
-    // That clock is read first, so that a pause here cannot make the deadline too late.
-    let clock = monotonic_time();
-    let now = Instant::now();
-    (clock + deadline.saturating_duration_since(now)).saturating_sub(now - deadline)
+/// One reading of both the runtime's clock and the clock that all processes share.
+#[derive(Clone, Copy)]
+pub(super) struct SharedClock {
+    shared: Duration,
+    local: Instant,
+}
+
+impl SharedClock {
+    pub(super) fn read() -> SharedClock {
+        // The shared clock is read first, so that a pause here cannot make a deadline too late.
+        let shared = monotonic_time();
+        SharedClock { shared, local: Instant::now() }
+    }
+
+    /// Converts a deadline to the shared clock.
+    pub(super) fn convert(self, deadline: Instant) -> Duration {
+        let SharedClock { shared, local } = self;
+        (shared + deadline.saturating_duration_since(local)).saturating_sub(local - deadline)
+    }
 }
 
 /// The command line and the environment of every child.
@@ -99,7 +112,8 @@ pub(super) enum ProcessEvent {
         child: Pid,
         guard: Pid,
     },
-    Message(ChildMessage),
+    /// The messages of one read, in order. There is at least one.
+    Messages(Vec<ChildMessage>),
     /// Every message that the child had written by this time has been reported.
     CaughtUp(Instant),
     Exited(ChildExit),
@@ -122,6 +136,8 @@ enum ProcessRequest {
 /// A handle to a child. Dropping it kills the child and its descendants.
 pub(super) struct ProcessHandle {
     requests: UnboundedSender<ProcessRequest>,
+    /// The messages that wait for [`ProcessHandle::flush`].
+    output: Vec<u8>,
     /// The time at which the guard kills the child, if any.
     deadline: Option<Instant>,
 }
@@ -138,10 +154,11 @@ impl ProcessHandle {
             };
             let _ = events.send((id, ProcessEvent::Exited(exit))).await;
         });
-        ProcessHandle { requests, deadline: None }
+        ProcessHandle { requests, output: Vec::new(), deadline: None }
     }
 
     /// Makes the guard kill the child at `deadline`, which also works if the supervisor is frozen.
+    /// The guard receives the deadline before the child receives the queued messages.
     pub(super) fn set_deadline(&mut self, deadline: Option<Instant>) {
         let now = Instant::now();
         // Every response of a server extends the deadline, so small extensions are left for later.
@@ -152,7 +169,7 @@ impl ProcessHandle {
             return;
         }
         self.deadline = deadline;
-        let at = deadline.map(to_monotonic_time);
+        let at = deadline.map(|at| SharedClock::read().convert(at));
         let at_ms = at.and_then(|at| u64::try_from(at.as_millis() + 1).ok()).unwrap_or(u64::MAX);
         let _ = self.requests.send(ProcessRequest::KillAt(at_ms));
     }
@@ -162,36 +179,50 @@ impl ProcessHandle {
         self.deadline.is_some_and(|at| at <= Instant::now())
     }
 
-    pub(super) fn send(&self, message: &SupervisorMessage<'_>) {
-        let _ = self.requests.send(ProcessRequest::Send(message.to_line()));
+    /// Adds a message to those that the next flush or request sends together.
+    pub(super) fn queue(&mut self, message: &SupervisorMessage<'_>) {
+        message.append_to(&mut self.output);
+    }
+
+    /// Sends the queued messages.
+    pub(super) fn flush(&mut self) {
+        if !self.output.is_empty() {
+            let _ = self.requests.send(ProcessRequest::Send(std::mem::take(&mut self.output)));
+        }
+    }
+
+    /// Makes a request that takes effect after the queued messages.
+    fn request(&mut self, request: ProcessRequest) {
+        self.flush();
+        let _ = self.requests.send(request);
     }
 
     /// Asks for [`ProcessEvent::CaughtUp`].
-    pub(super) fn catch_up(&self) {
-        let _ = self.requests.send(ProcessRequest::CatchUp);
+    pub(super) fn catch_up(&mut self) {
+        self.request(ProcessRequest::CatchUp);
     }
 
     /// Lets the child's next messages accumulate for a moment.
-    pub(super) fn defer_reads(&self) {
-        let _ = self.requests.send(ProcessRequest::DeferReads);
+    pub(super) fn defer_reads(&mut self) {
+        self.request(ProcessRequest::DeferReads);
     }
 
     /// Closes the child's socket, which asks it to exit.
-    pub(super) fn close(&self) {
-        let _ = self.requests.send(ProcessRequest::Close);
+    pub(super) fn close(&mut self) {
+        self.request(ProcessRequest::Close);
     }
 
     /// Kills the child and its descendants.
-    pub(super) fn kill(&self) {
-        let _ = self.requests.send(ProcessRequest::Kill);
+    pub(super) fn kill(&mut self) {
+        self.request(ProcessRequest::Kill);
     }
 
     /// Kills the child and its descendants once their waits have left the queues of their locks, or
     /// after `limit`.
-    pub(super) fn kill_after_notice(&self, limit: Duration) {
+    pub(super) fn kill_after_notice(&mut self, limit: Duration) {
         // The child must not call another handler meanwhile.
-        self.send(&SupervisorMessage::Drain);
-        let _ = self.requests.send(ProcessRequest::KillAfterNotice(limit));
+        self.queue(&SupervisorMessage::Drain);
+        self.request(ProcessRequest::KillAfterNotice(limit));
     }
 }
 
@@ -212,9 +243,7 @@ struct Process {
     /// The child's process ID, which is also the ID of its process group.
     child: Option<Pid>,
     socket: ChildSocket,
-    /// The number of bytes at the start of the socket's input that contain no newline.
-    scanned: usize,
-    has_sent: bool,
+    parser: MessageParser,
     /// The latest time of the kill, once the child has been given notice of it.
     notice_deadline: Option<Instant>,
 }
@@ -244,8 +273,7 @@ impl Process {
             streams: Some(streams),
             child: None,
             socket: ChildSocket::new(socket)?,
-            scanned: 0,
-            has_sent: false,
+            parser: MessageParser::default(),
             notice_deadline: None,
         })
     }
@@ -297,7 +325,9 @@ impl Process {
             tokio::select! {
                 biased;
                 request = requests.recv() => match request {
-                    Some(ProcessRequest::Send(line)) => self.socket.output.extend_from_slice(&line),
+                    Some(ProcessRequest::Send(lines)) => {
+                        self.socket.output.extend_from_slice(&lines);
+                    }
                     Some(ProcessRequest::DeferReads) => {
                         self.socket.defer_reads().map_err(unreadable)?;
                     }
@@ -371,19 +401,14 @@ impl Process {
         None
     }
 
-    /// Parses and reports the complete messages in the input.
+    /// Reports the complete messages in the input, including those before an invalid one.
     async fn deliver(&mut self) -> Result<(), String> {
-        while let Some(end) = memchr::memchr(b'\n', &self.socket.input[self.scanned..]) {
-            let line = self.socket.input.split_to(std::mem::take(&mut self.scanned) + end + 1);
-            let is_first = !std::mem::replace(&mut self.has_sent, true);
-            self.emit(ProcessEvent::Message(ChildMessage::parse(&line, is_first)?)).await;
+        let mut messages = Vec::new();
+        let parsed = self.parser.parse(&mut self.socket.input, &mut messages);
+        if !messages.is_empty() {
+            self.emit(ProcessEvent::Messages(messages)).await;
         }
-        self.scanned = self.socket.input.len();
-        if self.socket.input.len() > MAX_MESSAGE_BYTES {
-            Err(format!("sent a result of more than {} MiB", MAX_MESSAGE_BYTES >> 20))
-        } else {
-            Ok(())
-        }
+        parsed
     }
 
     async fn emit(&self, event: ProcessEvent) {

@@ -18,7 +18,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// The time for which reads are deferred. Tokio rounds it up to the next millisecond.
 const READ_DELAY: Duration = Duration::from_micros(100);
-const READ_BYTES: usize = 16 << 10;
+/// The least room for one read. It holds the answers to a full queue of tasks with short results.
+const READ_BYTES: usize = 64 << 10;
 
 /// The outcome of [`ChildSocket::transfer`].
 #[derive(Debug, PartialEq, Eq)]
