@@ -8,12 +8,12 @@ import sys
 from collections.abc import Callable
 from decimal import Decimal
 from random import Random
-from typing import Any
+from typing import Annotated, Any, Literal
 from uuid import UUID, uuid4
 
 import pydantic
 import pytest
-from generated_models import Card, Comment, generate_nested_model
+from generated_models import Card, Comment, Transfer, generate_nested_model
 from test_round_trip import Event, signature_for
 
 from pinfold._app.json_form.models import Model
@@ -72,9 +72,9 @@ def test_generated_model_has_the_same_text_value_and_error() -> None:
         cls, draw, _ = generate_nested_model(random)
         first, second = draw(random), draw(random)
         generic: Any = list
-        annotation, value = random.choice(
-            [(cls, first), (cls | None, first), (generic[cls], [first, second])]
-        )
+        other = generate_nested_model(random, depth=1).annotation
+        choices = [(it, first) for it in (cls, cls | None, other | cls | None, Card | cls)]
+        annotation, value = random.choice([*choices, (generic[cls], [first, second])])
         try:
             accepted += compare(annotation, value)
         except Exception as error:
@@ -160,20 +160,44 @@ def test_integer_in_a_float_field(weight: float) -> None:
     assert compare(Order, order) == (weight < 2**53)
 
 
-def count_calls(lines: int) -> int:
-    """Returns how many Python functions run while an order becomes an argument and a result."""
-    signature, events = signature_for(Order), []
-    order = Order(lines=[Line(sku="a", quantity=1, price=Decimal(2)) for _ in range(lines)])
-    signature.decode_result(signature.encode_result(order))
-    signature.encode_call((order,), {})
+class Payment(pydantic.BaseModel):
+    method: Annotated[Card | Transfer, pydantic.Field(discriminator="kind")]
+    state: Literal["open"] | str = "open"
+    lines: list[Line]
+
+
+def count_calls(annotation: Any, value: Any, is_result: bool) -> int:
+    """Returns how many Python functions run while ``value`` is sent and received."""
+    signature, events = signature_for(annotation), []
+
+    def send() -> Any:
+        if is_result:
+            return signature.decode_result(signature.encode_result(value))
+        return signature.decode_call(signature.encode_call((value,), {})).args[0]
+
+    assert send() == value
     sys.setprofile(lambda _frame, event, _argument: events.append(event))
     try:
-        signature.decode_call(signature.encode_call((order,), {}))
-        signature.decode_result(signature.encode_result(order))
+        send()
     finally:
         sys.setprofile(None)
     return events.count("call")
 
 
-def test_usual_model_takes_no_call_of_python_for_each_of_its_parts() -> None:
-    assert count_calls(lines=1000) < count_calls(lines=1) + 500
+@pytest.mark.parametrize(
+    ("annotation", "cls", "is_result"),
+    [
+        (Order, Order, False),
+        (Order, Order, True),
+        (Payment, Payment, False),
+        (Payment, Payment, True),
+        (Order | Payment, Order, False),
+    ],
+)
+def test_usual_model_takes_no_call_of_python_for_each_of_its_parts(
+    annotation: Any, cls: Any, is_result: bool
+) -> None:
+    lines = [Line(sku="a", quantity=1, price=Decimal(2)) for _ in range(1000)]
+    small, large = (cls(method=Card(), lines=it) for it in (lines[:1], lines))
+    calls = count_calls(annotation, small, is_result)
+    assert count_calls(annotation, large, is_result) < calls + 500

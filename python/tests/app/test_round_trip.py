@@ -6,12 +6,13 @@ import inspect
 import json
 from collections import defaultdict
 from collections.abc import Callable
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
+from enum import Enum
 from fractions import Fraction
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, get_origin
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
@@ -281,9 +282,75 @@ def test_model_with_plain_data_or_a_constant_offset_arrives(value: Any) -> None:
     assert deliver(signature_for(type(value)), value).args == (value,)
 
 
-def test_scalar_in_an_untyped_field_of_a_result_causes_a_warning() -> None:
-    with pytest.warns(RuntimeWarning, match="a Decimal .* arrives as str"):
-        assert signature_for(Event).encode_result(Event(details={"price": Decimal(1)}))
+class Stage(Enum):
+    PACKED = 1
+
+
+@dataclasses.dataclass(frozen=True)
+class Remark:
+    about: Any
+    text: str = ""
+
+
+class Report(BaseModel, frozen=True, extra="allow"):
+    single: Any = Field(None, alias="Single")
+    pair: tuple[str, Any] = ("", None)
+    events: list[Event] = []
+    remark: Remark | None = None
+    boxed: pydantic.RootModel[Any] | None = None
+
+
+def report_of(value: Any) -> Report:
+    return Report.model_validate(
+        {
+            "Single": value,
+            "pair": (str(value), value),
+            "events": [Event(details={"a": [value, str(value), {"b": value}]})],
+            "remark": Remark(value, str(value)),
+            "boxed": pydantic.RootModel[Any](value),
+            "extra": value,
+        }
+    )
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize(
+    "value",
+    [
+        Decimal("9.90"),
+        datetime(2030, 1, 2, 3, 4, 5, 6, timezone.utc),
+        date.min,
+        time(9),
+        UUID(int=7),
+        Path("a/b"),
+        Stage.PACKED,
+    ],
+)
+@pytest.mark.parametrize("annotation", [Report, Report | Event | None, dict[str, list[Report]]])
+def test_scalar_in_an_untyped_field_of_a_result_keeps_its_class(
+    annotation: Any, value: Any
+) -> None:
+    report, signature = report_of(value), signature_for(annotation)
+    sent: Any = {"all": [report, report]} if get_origin(annotation) is dict else report
+    stored = signature.encode_result(sent)
+    assert signature.decode_result(stored) == sent
+    # Other languages see the same data as without the labels.
+    assert json.loads(stored) == pydantic.TypeAdapter(annotation).dump_python(sent, mode="json")
+
+
+@pytest.mark.parametrize("value", [b"text", timedelta(days=1), {1}])
+def test_other_value_in_an_untyped_field_of_a_result_causes_a_warning(value: Any) -> None:
+    signature = signature_for(Event)
+    with pytest.warns(RuntimeWarning, match="in a field without a specific type arrives as"):
+        stored = signature.encode_result(Event(details={"a": value}))
+    assert signature.decode_result(stored).model_dump() == json.loads(stored)
+
+
+def test_model_in_a_result_is_not_rebuilt_without_the_labels_that_it_needs() -> None:
+    signature = signature_for(Event)
+    stored = signature.encode_result(Event(details={"a": [Decimal(1), date.min] * 15_000}))
+    with pytest.raises(TypeError, match="too large to record the classes"):
+        signature.decode_result(stored)
 
 
 def test_validator_that_would_change_a_value_again_is_detected() -> None:

@@ -14,7 +14,7 @@ from .unset import load_marked
 from .values import MismatchError, find_end
 
 if TYPE_CHECKING:
-    from .model_text import ModelText
+    from .model_text import WholeText
 
 _PLACE = os.urandom(8).hex()
 """Stands for the text of a model while the rest of its payload is written."""
@@ -50,7 +50,7 @@ def dump_call(
     return b"".join(chain.from_iterable(zip(parts, [*texts, b""], strict=True)))
 
 
-def read_call(payload: str | bytes, models: Mapping[str, ModelText | None]) -> Any:
+def read_call(payload: str | bytes, models: Mapping[str, WholeText | None]) -> Any:
     """Parses a payload, in which each usual model becomes :class:`Read`.
 
     ``models`` has an entry for each parameter, in order. Returns ``None`` if the payload has labels
@@ -69,7 +69,7 @@ def read_call(payload: str | bytes, models: Mapping[str, ModelText | None]) -> A
     return None
 
 
-def _read(text: str, model: ModelText | None) -> Any:
+def _read(text: str, model: WholeText | None) -> Any:
     value = model.read(text.encode()) if model else None
     return load_marked(text) if value is None else Read(value)
 

@@ -12,7 +12,7 @@ from .serializer import Conversion, Serializer
 from .values import NO_CLASSES, PLAIN_TYPES, TYPE_MARK, Role, WrongTypeError
 
 if TYPE_CHECKING:
-    from .model_text import ModelText
+    from .model_text import WholeText
 
 
 class Form(NamedTuple):
@@ -56,7 +56,7 @@ class Codec(ABC):
         """Returns the number of fields that :meth:`decode` would skip. A union prefers few."""
         return 0
 
-    def model_text(self, is_list: bool = False) -> ModelText | None:
+    def model_text(self, is_list: bool = False) -> WholeText | None:
         """Returns what converts the usual values of this type, or lists of them, as a whole."""
         return None
 

@@ -76,6 +76,15 @@ class Place(ABC):
         """Returns the model of each field called ``name``, in the order of the text."""
         return []
 
+    def narrow(self, cls: type) -> Place:
+        """Returns the place of those of its values that have the class ``cls``."""
+        return self
+
+    def merge(self, other: Place) -> Place:
+        """Returns a place for the values of two members of a union, which have the same class."""
+        require(other is self)
+        return self
+
 
 class Leaf(Place):
     """Scalars of one class. ``is_usual`` tests a whole column."""
@@ -87,6 +96,10 @@ class Leaf(Place):
     def add(self, column: Column, survey: Survey) -> None:
         require(self._is_usual is None or self._is_usual(column))
         survey.columns.append(column)
+
+    def merge(self, other: Place) -> Place:
+        # The union's own validation tells whether a string is one of its literals.
+        return Leaf(str) if self.classes == other.classes == {str} else super().merge(other)
 
 
 def are_usual_integers(column: Column) -> bool:
@@ -139,11 +152,16 @@ class Sequences(Place):
 
     def __init__(self, cls: type, item: Place) -> None:
         super().__init__([cls], item.names)
-        self._item = item
+        self._cls, self._item = cls, item
 
     def add(self, column: Column, survey: Survey) -> None:
         survey.columns.append(list(map(len, column)))
         self._item.check(list(chain.from_iterable(column)), survey)
+
+    def merge(self, other: Place) -> Place:
+        if isinstance(other, Sequences):
+            return Sequences(self._cls, Choices([self._item, other._item]))
+        return super().merge(other)
 
     def find_owners(self, column: Column, name: str) -> Column:
         return self._item.find_owners(list(chain.from_iterable(column)), name)
@@ -179,12 +197,18 @@ class Mappings(Place):
 
 
 class Choices(Place):
-    """A union, whose members must have no class in common."""
+    """A union."""
 
     def __init__(self, members: list[Place]) -> None:
-        self._members = {cls: member for member in members for cls in member.classes}
-        require(len(self._members) == sum(len(member.classes) for member in members))
+        self._members: dict[type, Place] = {}
+        for member in members:
+            for cls in member.classes:
+                place, earlier = member.narrow(cls), self._members.get(cls)
+                self._members[cls] = earlier.merge(place) if earlier else place
         super().__init__(self._members, chain.from_iterable(it.names for it in members))
+
+    def narrow(self, cls: type) -> Place:
+        return self._members[cls]
 
     def add(self, column: Column, survey: Survey) -> None:
         classes = list(map(type, column))

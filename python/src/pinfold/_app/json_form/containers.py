@@ -26,7 +26,7 @@ from .values import (
 )
 
 if TYPE_CHECKING:
-    from .model_text import ModelText
+    from .model_text import WholeText
 
 
 class Items(Codec):
@@ -60,7 +60,7 @@ class Items(Codec):
                 raise LostTypeError("had items that only an annotation can rebuild") from None
             raise WrongTypeError(data, f"{self.name} with hashable items") from None
 
-    def model_text(self, is_list: bool = False) -> ModelText | None:
+    def model_text(self, is_list: bool = False) -> WholeText | None:
         return self._item.model_text(is_list=True) if self.cls is list and not is_list else None
 
 

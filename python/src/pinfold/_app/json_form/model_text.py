@@ -7,10 +7,10 @@ it part by part, and words the error if there is one. Both ways give the same te
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import lru_cache
-from itertools import chain, compress
+from itertools import chain, compress, takewhile
 from types import ModuleType
 from typing import Any
 
@@ -36,6 +36,7 @@ class ModelText:
         self._outline = Outline(adapter.core_schema, pydantic.AnyUrl)
         self._cls, self._is_list = cls, is_list
         self._serializer, self._validator = adapter.serializer, adapter.validator
+        self._validation_error = pydantic.ValidationError
         self._any = pydantic.TypeAdapter(Any).serializer
         self._default_members = dict.fromkeys(
             _key(name, is_unset=True) + self._any.to_json(default, warnings=False)
@@ -54,7 +55,8 @@ class ModelText:
             text = self._sort_sets(text, value)
             for name in survey.unset:
                 text = self._mark_unset(text, value, name)
-            if self._outline.may_change or survey.has_exponents or _REPLACEMENT in text:
+            may_change = self._outline.may_change or survey.has_exponents or _REPLACEMENT in text
+            if may_change or (self._outline.may_reject and self._fails(text.replace(b"\t", b""))):
                 received = self.read(text, is_result)
                 require(Survey(self._outline.root, received).columns == survey.columns)
             return text
@@ -68,6 +70,16 @@ class ModelText:
                 text = self._without_labels(text)
             return self._read(text)
         return None
+
+    def rejects(self, text: bytes) -> bool:
+        """Returns ``True`` if ``text`` is certain to be invalid for the model."""
+        with suppress(Exception):
+            plain = text.replace(b"\t", b"")
+            return self._fails(plain) and (plain == text or self._fails(self._without_unset(text)))
+        return False
+
+    def _fails(self, text: bytes) -> bool:
+        return self._try_parse(text) is None
 
     def _dump(self, value: Any) -> bytes:
         if self._outline.has_serializers:
@@ -126,12 +138,16 @@ class ModelText:
         plain = text.replace(b"\t", b"")
         has_unset = len(plain) < len(text)
         # Validators must not see unset fields, unless the defaults here would give other values.
-        with_defaults = self._parse(self._without_unset(text) if has_unset else text)
-        if self._is_written_as(with_defaults, plain):
+        with_defaults = self._try_parse(self._without_unset(text) if has_unset else text)
+        if with_defaults is None:
+            # The discriminator of a union is required even if it has a default.
+            require(has_unset and not self._is_list)
+        elif self._is_written_as(with_defaults, plain):
             return with_defaults
-        require(has_unset)
-        # Only for a usual value does another text prove that the data differs too.
-        Survey(self._outline.root, with_defaults)
+        else:
+            require(has_unset)
+            # Only for a usual value does another text prove that the data differs too.
+            Survey(self._outline.root, with_defaults)
         value = self._parse(plain)
         require(self._is_written_as(value, plain))
         self._restore_unset(text, value)
@@ -145,6 +161,12 @@ class ModelText:
 
     def _parse(self, text: bytes) -> Any:
         return self._validator.validate_json(text, by_name=True)
+
+    def _try_parse(self, text: bytes) -> Any:
+        try:
+            return self._parse(text)
+        except self._validation_error:
+            return None
 
     def _sorted_text(self, value: Any) -> bytes:
         return self._sort_sets(self._dump(value), value)
@@ -171,6 +193,31 @@ class ModelText:
                 tabs = re.findall(b'"' + re.escape(name.encode()) + b'"(\t?):', text)
                 for owner in compress(self._find_owners(value, name, len(tabs)), tabs):
                     owner.__pydantic_fields_set__.discard(name)
+
+
+class UnionText:
+    """Converts an argument that is one of several models, if no earlier model accepts its text."""
+
+    def __init__(self, members: Mapping[Any, ModelText]) -> None:
+        self._members = members
+
+    def write(self, value: Any, is_result: bool = False) -> bytes | None:
+        """Returns the text from which :meth:`read` rebuilds ``value``."""
+        own = None if is_result else self._members.get(type(value))
+        if own is None or (text := own.write(value)) is None:
+            return None
+        earlier = takewhile(lambda member: member is not own, self._members.values())
+        return text if all(member.rejects(text) for member in earlier) else None
+
+    def read(self, text: bytes, is_result: bool = False) -> Any:
+        """Returns the value of the first model that accepts ``text``."""
+        if is_result or b'"$type"' in text:
+            return None
+        *earlier, last = self._members.values()
+        return next((it for it in earlier if not it.rejects(text)), last).read(text)
+
+
+WholeText = ModelText | UnionText
 
 
 @lru_cache(maxsize=1024)

@@ -8,11 +8,22 @@ from typing import Any
 
 from .codec import Codec, Form
 from .fidelity import check_complete, check_unchanged, mark_unset, restore_unset, sort_sets
+from .labels import UnlabelledUntyped, has_label
+from .model_scalars import label_scalars, restore_scalars
 from .model_text import ModelText, find_model_text
 from .records import check_class, find_subclass
 from .standard import without_standard_marks
 from .unset import dump_marked, has_marks, load_marked, without_unset
-from .values import MismatchError, dump, generic_origin, may_have_ignored_fields, to_plain
+from .untyped import relies_on_labels
+from .values import (
+    Labelled,
+    MismatchError,
+    Role,
+    dump,
+    generic_origin,
+    may_have_ignored_fields,
+    to_plain,
+)
 
 
 class Model(Codec):
@@ -58,6 +69,11 @@ class Model(Codec):
         mark_unset(value, data)
         # Fail in the sender, if the receiver could not rebuild the value.
         received = self.decode(data)
+        if self.cls is not None and self._form.role is Role.RESULT:
+            data = label_scalars(value, received, data, self._form.serializer)
+            if isinstance(data, Labelled):
+                relies_on_labels.set(True)
+                restore_scalars(received, data, self._form.serializer)
         if self.cls is not None:
             check_unchanged(value, received, self._form.role)
         sort_sets(value, data)
@@ -66,6 +82,14 @@ class Model(Codec):
     def decode(self, data: Any) -> Any:
         if self.cls and (subclass := find_subclass(data, self.cls, _field_names)):
             return Model(self.name, subclass, self._pydantic, self._form).decode(data)
+        value = self._decode(data)
+        # The labels in the data of another class can also be on the values of typed fields.
+        is_own = self.cls and (has_label(data, self.cls) or has_label(data, UnlabelledUntyped))
+        if is_own and isinstance(data, dict | list):
+            restore_scalars(value, data, self._form.serializer)
+        return value
+
+    def _decode(self, data: Any) -> Any:
         if whole := self.model_text():
             # Data that contains a failure or a placeholder has no text.
             with suppress(MismatchError, TypeError, ValueError):

@@ -77,6 +77,12 @@ _INERT = {
 }
 """The kinds of schema that accept each usual value unchanged, if they have only these keys."""
 
+_CONSTRAINTS = {
+    *("gt", "ge", "lt", "le", "multiple_of", "allow_inf_nan", "max_digits", "decimal_places"),
+    *("min_length", "max_length", "pattern", "strict"),
+}
+"""The keys by which one of those kinds can reject a value, but cannot change it."""
+
 _INERT_EVERYWHERE = ("type", "ref", "metadata")
 _OFF_BY_DEFAULT = ("custom_init", "root_model")
 _INERT_CONFIG = {"title", "validate_by_name", "validate_by_alias", "extra_fields_behavior"}
@@ -91,7 +97,9 @@ class Outline:
 
     def __init__(self, schema: Schema, url_class: type) -> None:
         self.may_change = False
-        """Whether a validator, a constraint or a union could reject or change a usual value."""
+        """Whether a validator, a setting or a union could reject or change a usual value."""
+        self.may_reject = False
+        """Whether a constraint could reject a usual value."""
         self.defaults: list[tuple[str, Any]] = []
         """The name of each field that has a constant default, with that default."""
         self.has_serializers = False
@@ -115,8 +123,9 @@ class Outline:
         kind: str = schema["type"]
         require(not any(key.startswith("serialization_exclude") and schema[key] for key in schema))
         keys = {key for key in schema if key not in _OFF_BY_DEFAULT or schema[key]}
-        if kind not in _INERT or keys.difference(_INERT_EVERYWHERE, _INERT[kind]):
-            self.may_change = True
+        keys.difference_update(_INERT_EVERYWHERE, _INERT.get(kind, ()))
+        self.may_change |= kind not in _INERT or not keys <= _CONSTRAINTS
+        self.may_reject |= bool(keys)
         return kind
 
     def _place(self, schema: Schema) -> Place:

@@ -38,7 +38,7 @@ from .values import (
 )
 
 if TYPE_CHECKING:
-    from .model_text import ModelText
+    from .model_text import WholeText
 
 MAX_PAYLOAD_BYTES = 1_000_000
 """The size limit of the queue for a payload or a result."""
@@ -130,7 +130,7 @@ class Signature:
         return parameters if is_simple else None
 
     @cached_property
-    def _models(self) -> dict[str, ModelText | None]:
+    def _models(self) -> dict[str, WholeText | None]:
         """The converter of each parameter that is a model, or nothing if none can be used.
 
         It takes a single layout without ``*args`` or ``**kwargs`` to know an argument's parameter.

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .codec import Codec
 from .fidelity import count_changed_classes, has_same_classes
 from .labels import TOO_LARGE_FOR_LABELS, Tag, has_label, is_tagged, lacks_labels, without_label
+from .model_text import ModelText, UnionText, WholeText
 from .scalars import SCALARS
 from .values import (
     Labelled,
@@ -20,9 +21,6 @@ from .values import (
     WrongTypeError,
     to_plain,
 )
-
-if TYPE_CHECKING:
-    from .model_text import ModelText
 
 
 class Alternatives(Codec):
@@ -71,9 +69,13 @@ class Alternatives(Codec):
                     return member.decode(data["value"])
         return self._decode_plain(data)[1]
 
-    def model_text(self, is_list: bool = False) -> ModelText | None:
+    def model_text(self, is_list: bool = False) -> WholeText | None:
         others = [it for it in self._members if it.cls is not type(None)]
-        return others[0].model_text() if len(others) == 1 and not is_list else None
+        if is_list or len(others) < 2:
+            return others[0].model_text() if others and not is_list else None
+        texts = {it.cls: it.model_text() for it in others if it.has_fields}
+        models = {cls: text for cls, text in texts.items() if isinstance(text, ModelText)}
+        return UnionText(models) if len(models) == len(others) else None
 
     def _chooses(self, member: Codec, data: Any) -> bool:
         try:
