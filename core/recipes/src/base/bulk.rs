@@ -9,9 +9,9 @@ mod transfers;
 
 pub(crate) use batches::{Batcher, Batches, batch_limit};
 use futures::future::{FutureExt, join_all};
-pub(crate) use heads::HeadReader;
+pub(crate) use heads::{HeadReader, get_head, has_head_pages};
 use pinfold_client::ErrorCode::QuotaExceeded;
-use pinfold_client::{Client, Error, MultiOp, Pending, ReadOp, ReadResult};
+use pinfold_client::{Client, Error, MultiOp, Pending, ReadOp, ReadResult, Stat};
 pub(crate) use reads::{Reads, ReplySize};
 pub(crate) use transfers::{
     PendingWrite, get, get_estimated, get_sized, has_unsent_in_order, is_paced, multi,
@@ -23,6 +23,8 @@ use crate::base::znode::none_if_missing;
 
 /// The preferred number of concurrent reads in a [`Reads`].
 const MAX_READS_IN_FLIGHT: usize = 256;
+/// That number for stats. Their size is known, so the window of bytes paces them exactly.
+const MAX_STATS_IN_FLIGHT: usize = 2_048;
 
 /// Returns how many steps of a bulk operation may run at once, which is at most `preferred`.
 ///
@@ -48,8 +50,24 @@ pub(crate) async fn read_all<T: ReplySize, F: Future<Output = Result<T, Error>>>
     paths: Vec<String>,
     read: impl Fn(String) -> F,
 ) -> Result<Vec<T>, Error> {
+    read_through(Reads::new(client), paths, read).await
+}
+
+/// Returns the stat of each path like [`read_all`], but with more requests in flight.
+pub(crate) async fn stat_all(
+    client: &Client,
+    paths: Vec<String>,
+) -> Result<Vec<Option<Stat>>, Error> {
+    let reads = Reads::with_max_len(client, MAX_STATS_IN_FLIGHT);
+    read_through(reads, paths, |path| client.exists(&path)).await
+}
+
+async fn read_through<T: ReplySize, F: Future<Output = Result<T, Error>>>(
+    mut reads: Reads<F>,
+    paths: Vec<String>,
+    read: impl Fn(String) -> F,
+) -> Result<Vec<T>, Error> {
     let mut results = Vec::with_capacity(paths.len());
-    let mut reads = Reads::new(client);
     let mut paths = paths.into_iter();
     loop {
         while reads.has_room()

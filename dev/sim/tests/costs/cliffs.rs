@@ -188,7 +188,28 @@ fn existing_keys_of_a_batch_are_examined_together() {
         let start = Instant::now();
         assert_eq!(scene.queue.submit_batch_with(batch).await.unwrap(), jobs);
         let round_trips = round_trips(start.elapsed());
-        assert!(round_trips <= 30, "the submit took {round_trips} round trips");
+        assert!(round_trips <= 16, "the submit took {round_trips} round trips");
+    });
+}
+
+#[test]
+fn names_of_large_jobs_are_read_without_their_payloads() {
+    simulate(async {
+        let scene = Scene::start(Extensions::With, Situation::Busy).await;
+        let queue = &scene.queue;
+        let batch = [served(), unserved()].map(|options| vec![(payload(20_000), options); 50]);
+        let jobs = queue.submit_batch_with(batch.concat()).await.unwrap();
+        let worker = scene.spawn_worker();
+        join_all(jobs[..50].iter().map(|job| queue.result(job))).await;
+        worker.stop().await;
+        assert!(queue.cancel(&jobs[99], "").await.unwrap());
+
+        let start = Instant::now();
+        let names = join_all(jobs.iter().map(async |job| queue.name_of(job).await.unwrap())).await;
+        let round_trips = round_trips(start.elapsed());
+        let expected = ["echo", "undeployed"].map(|name| vec![Some(name.to_owned()); 50]);
+        assert_eq!(names, expected.concat());
+        assert!(round_trips <= 2, "reading the names took {round_trips} round trips");
     });
 }
 

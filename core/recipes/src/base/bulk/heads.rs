@@ -1,4 +1,4 @@
-//! Reads the headers of many records under one parent, without their payloads.
+//! Reads the headers of records without their payloads.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -8,9 +8,12 @@ use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::internal::{HeadRange, read_head_page};
 use pinfold_client::{Client, Error, Stat};
+use tokio::sync::OnceCell;
 
 use super::{get, window};
 use crate::base::retry::retry_on_disconnect;
+use crate::base::session::{ErrorClass, classify};
+use crate::base::znode::{none_if_missing, parent};
 
 /// The maximum number of plain reads in flight.
 const MAX_IN_FLIGHT: usize = 256;
@@ -72,5 +75,41 @@ impl HeadReader {
         reads.extend(plain.collect::<Vec<_>>().await);
         reads.sort_unstable_by_key(|(index, _)| *index);
         reads.into_iter().map(|(_, read)| read).collect()
+    }
+}
+
+/// Whether the servers of a session have pages of headers.
+#[derive(Default)]
+struct HasPages(OnceCell<bool>);
+
+/// Returns `true` if [`get_head`] can be used. The first call in a session asks the server.
+///
+/// Apache ZooKeeper replies with a listing, so `probe` must be a znode with few children.
+pub(crate) async fn has_head_pages(client: &Client, probe: &str) -> Result<bool, Error> {
+    let ask = async || match read_head_page(client, probe, HeadRange::new("", "", 0)).await {
+        Err(error) if classify(&error) == ErrorClass::Rejected => Ok(false),
+        page => page.map(|page| page.is_some()),
+    };
+    client.session_local::<HasPages>().0.get_or_try_init(ask).await.copied()
+}
+
+/// Reads the stat and at least the first line of a record, or returns `None` if it is missing. The
+/// request is sent before this function returns.
+pub(crate) fn get_head(
+    client: &Client,
+    path: String,
+) -> impl Future<Output = Result<Option<(Bytes, Stat)>, Error>> {
+    let name = path.rsplit('/').next().unwrap_or_default().to_owned();
+    let page = read_head_page(client, parent(&path), HeadRange::new(&name, &name, 0));
+    async move {
+        match page.await {
+            Ok(Some(mut page)) => {
+                let unreadable = || Error::protocol(NoAuth).with_path(&path);
+                page.take(&name).map(|child| child.ok_or_else(unreadable)).transpose()
+            }
+            Err(error) if !error.is(NoAuth) => none_if_missing(Err(error)),
+            // A child can be readable although its parent is not.
+            _ => none_if_missing(get(client, &path).await),
+        }
     }
 }

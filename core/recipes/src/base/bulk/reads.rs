@@ -90,10 +90,14 @@ struct Sent {
 
 impl<F: Future<Output: ReplySize>> Reads<F> {
     pub(crate) fn new(client: &Client) -> Reads<F> {
+        Reads::with_max_len(client, MAX_READS_IN_FLIGHT)
+    }
+
+    pub(super) fn with_max_len(client: &Client, preferred: usize) -> Reads<F> {
         Reads {
             replies: FuturesOrdered::new(),
             sent: VecDeque::new(),
-            max_len: window(client, MAX_READS_IN_FLIGHT),
+            max_len: window(client, preferred),
             window: ByteWindow::new(client),
             known_bytes: 0,
             unknown_len: 0,

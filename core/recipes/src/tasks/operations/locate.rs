@@ -31,6 +31,17 @@ const MAX_IN_FLIGHT: usize = 64;
 /// The number of workers above which a search spends a round trip to avoid a request for each.
 const MAX_PROBED_SINGLY: usize = 8;
 
+/// How a pass of [`locate`] reads a record.
+#[derive(Clone, Copy, PartialEq)]
+enum Reading {
+    /// Reads its stat, and then its data once the connection has room.
+    Paced,
+    /// Reads only its header, with one request.
+    Header,
+    /// Reads all of it with one request.
+    Exact,
+}
+
 /// The location of a task, with the data and stat of its znode.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Location {
@@ -117,6 +128,26 @@ pub(crate) fn locate<'a>(
     layout: &'a Layout,
     task: &'a TaskId,
 ) -> SyncBoxFuture<'a, Result<Option<Location>, Error>> {
+    search(client, layout, task, Reading::Paced)
+}
+
+/// Finds a task like [`locate`], but may leave its payload or its result out of the record.
+pub(crate) async fn locate_header(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+) -> Result<Option<Location>, Error> {
+    let has_pages = bulk::has_head_pages(client, layout.root()).await?;
+    search(client, layout, task, if has_pages { Reading::Header } else { Reading::Paced }).await
+}
+
+/// Does the work of [`locate`]. `early` applies to the passes before [`FIRST_EXACT_PASS`].
+fn search<'a>(
+    client: &'a Client,
+    layout: &'a Layout,
+    task: &'a TaskId,
+    early: Reading,
+) -> SyncBoxFuture<'a, Result<Option<Location>, Error>> {
     Box::pin(async move {
         // The server answers in order, so the reads follow the `sync`.
         let mut synced = Some(client.sync(layout.root()));
@@ -124,20 +155,23 @@ pub(crate) fn locate<'a>(
         let mut pass = 0;
         loop {
             let is_exact = pass >= FIRST_EXACT_PASS;
+            let reading = if is_exact { Reading::Exact } else { early };
             if !is_exact && workers.len() > MAX_PROBED_SINGLY {
                 workers = possible_holders(client, layout, task, workers).await?;
             }
 
             let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
-            let waiting = if pass == 0 && client.options().in_flight_limit >= FIRST_PASS_REQUESTS {
+            let is_first_paced = pass == 0 && reading == Reading::Paced;
+            let has_room = client.options().in_flight_limit >= FIRST_PASS_REQUESTS;
+            let waiting = if is_first_paced && has_room {
                 // This read needs no stat first, unless the session has other transfers. It is sent
                 // last, so a client with a lower `in_flight_limit` would always reject it.
                 Either::Left(bulk::get(client, &layout.task(task)).map(none_if_missing))
             } else {
-                Either::Right(read_record(client, layout.task(task), is_exact))
+                Either::Right(read_record(client, layout.task(task), reading))
             };
             let parents = client.get_children(&layout.assign());
-            let later = find_after_waiting(client, layout, task, &workers, is_exact).await;
+            let later = find_after_waiting(client, layout, task, &workers, reading).await;
 
             if let Some(synced) = synced.take() {
                 // A missing root only means that the queue has no tasks.
@@ -187,13 +221,13 @@ async fn find_after_waiting(
     layout: &Layout,
     task: &TaskId,
     workers: &[String],
-    is_exact: bool,
+    reading: Reading,
 ) -> Result<Option<Location>, Error> {
     let mut paths: Vec<_> = workers.iter().map(|worker| layout.assignment(worker, task)).collect();
     paths.extend([layout.result(task), layout.dead_letter(task)]);
     let mut index = 0;
     for paths in paths.chunks(window(client, MAX_IN_FLIGHT).max(2)) {
-        let reads = paths.iter().map(|path| read_record(client, path.clone(), is_exact));
+        let reads = paths.iter().map(|path| read_record(client, path.clone(), reading));
         for read in reads.collect::<Vec<_>>() {
             if let Some((data, stat)) = read.await? {
                 return Ok(Some(match workers.get(index) {
@@ -208,17 +242,19 @@ async fn find_after_waiting(
     Ok(None)
 }
 
-/// Reads a record with one request if `is_exact`. Otherwise this reads its stat, and then its data
-/// once the connection has room. The first request is sent before this function returns.
+/// Reads a record. The first request is sent before this function returns.
 fn read_record(
     client: &Client,
     path: String,
-    is_exact: bool,
+    reading: Reading,
 ) -> impl Future<Output = Result<Option<(Bytes, Stat)>, Error>> {
-    if is_exact {
-        return Either::Left(client.get(&path).map(none_if_missing));
-    }
-    let stat = client.exists(&path);
+    let stat = match reading {
+        Reading::Exact => {
+            return client.get(&path).map(none_if_missing).left_future().left_future();
+        }
+        Reading::Header => return bulk::get_head(client, path).right_future().left_future(),
+        Reading::Paced => client.exists(&path),
+    };
     Either::Right(async move {
         let Some(stat) = stat.await? else { return Ok(None) };
         none_if_missing(bulk::get_sized(client, &path, &stat).await)

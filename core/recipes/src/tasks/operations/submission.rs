@@ -48,7 +48,7 @@ pub(crate) use sequencer::Sequencer;
 use sequencer::open_queue;
 use tokio::time::Instant;
 
-use crate::base::bulk::{read_all, window};
+use crate::base::bulk::{stat_all, window};
 use crate::base::payload::{check_size_limit, max_payload};
 use crate::base::retry::Backoff;
 use crate::base::session::{has_ended, session_ended_error, unique_id};
@@ -357,8 +357,7 @@ impl<'a> Submission<'a> {
         }
         let path = |index: &usize| self.layout.key(&self.items[*index].0.options.key);
         let paths = self.unread_keys.iter().map(path).collect();
-        let stats =
-            Box::pin(read_all(&self.client, paths, |path| self.client.exists(&path))).await?;
+        let stats = Box::pin(stat_all(&self.client, paths)).await?;
         let found = self.unread_keys.iter().zip(stats);
         Ok(found.filter_map(|(index, stat)| stat.map(|_| *index)).collect())
     }
