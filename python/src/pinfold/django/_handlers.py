@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import inspect
 import os
+import pickle
 import socket
 from collections.abc import Callable
-from copy import deepcopy
 from typing import Any
 
 from django.tasks import TaskContext, TaskResultStatus, task_backends
@@ -15,6 +15,7 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 
 from .._app.attempt import current_task
+from .._app.json_form.call_text import Written
 from .._app.json_form.parameters import find_layouts
 from .._app.json_form.signature import Signature, any_call
 from .._recipes.tasks.failure import ending_of
@@ -81,22 +82,23 @@ def _start(task: AnyTask, backend: str, args: Any, kwargs: Any) -> AnyResult:
 def _call(result: AnyResult) -> Any:
     context = [TaskContext(task_result=result)] if result.task.takes_context else []
     # The function gets copies, because the result has to keep the submitted values.
-    args, kwargs = deepcopy((result.args, result.kwargs))
+    # `deepcopy` takes ten times as long.
+    args, kwargs = pickle.loads(pickle.dumps((result.args, result.kwargs)))
     return result.task.func(*context, *args, **kwargs)
 
 
-def _succeed(result: AnyResult, value: object, signature: Signature) -> object:
+def _succeed(result: AnyResult, value: object, signature: Signature) -> Written:
     """Marks the result as successful, and returns what Pinfold stores for it."""
     current_task()._keep_result(value)
     value = normalize_json(value)
     stored = {"value": value, "args": result.args, "kwargs": result.kwargs}
     # A value that cannot be stored must fail the job before `task_finished` reports its status.
-    signature.encode_result(stored)
+    text = signature.encode_result(stored)
     # Reading `is_cancelled` would discard the result of a function that has finished its work.
     if not current_task()._is_cancelled:
         status = TaskResultStatus.SUCCESSFUL
         update(result, status=status, finished_at=timezone.now(), _return_value=value)
-    return stored
+    return Written(text)
 
 
 def _fail(result: AnyResult, error: BaseException) -> None:

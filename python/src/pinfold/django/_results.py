@@ -79,13 +79,15 @@ def restore(
 ) -> AnyResult:
     """Returns the result of a call as it was when it was stored."""
     run_after = metadata.get("django.run_after")
-    task = replace(
-        task,
-        backend=backend,
-        queue_name=metadata.get("django.queue", task.queue_name),
-        priority=int(metadata.get("django.priority", task.priority)),
-        run_after=datetime.fromisoformat(run_after) if run_after else None,
-    )
+    fields: dict[str, Any] = {
+        "backend": backend,
+        "queue_name": metadata.get("django.queue", task.queue_name),
+        "priority": int(metadata.get("django.priority", task.priority)),
+        "run_after": datetime.fromisoformat(run_after) if run_after else None,
+    }
+    # Django validates each new task, which costs more than a short job.
+    if run_after or any(getattr(task, name) != value for name, value in fields.items()):
+        task = replace(task, **fields)
     id = metadata.get("django.id", "")
     result = new_result(task, id, call.get("args", ()), call.get("kwargs", {}))
     update(result, enqueued_at=to_datetime(int(metadata.get("django.enqueued_ms", submitted_ms))))

@@ -24,7 +24,7 @@ _KEYWORD = re.compile(r'"(\w+)":')
 
 
 class Written(NamedTuple):
-    """An argument that already has its text."""
+    """An argument or a result that already has its text."""
 
     text: bytes
 

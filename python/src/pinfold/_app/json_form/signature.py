@@ -261,6 +261,8 @@ class Signature:
 
     def encode_result(self, value: Any) -> bytes:
         """Returns a result as JSON. Raises :class:`Fatal` if it does not fit."""
+        if type(value) is Written:
+            return value.text
         try:
             is_plain = type(value) in self._result.plain_classes
             result: bytes = checked(dump if is_plain else self._dump_result, value)
