@@ -35,7 +35,7 @@ use rows::{Method, ROWS, Row};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
 
-/// Compare Pinfold with BullMQ, River, Graphile Worker, Dramatiq, Apache ZooKeeper and etcd
+/// Compare Pinfold with BullMQ, River, Graphile Worker, Celery, Dramatiq, Apache ZooKeeper and etcd
 ///
 /// Each row of the result table is one benchmark. The systems of a row take turns for several
 /// rounds. A ratio is Pinfold's value divided by the other system's value in the same round. The
@@ -43,12 +43,14 @@ use xtask::step::{self, Steps};
 ///
 /// Metrics:
 ///   operations/s     Replies per second over all sessions. The backlog rows count the tasks whose
-///                    results were stored during the drain.
+///                    results were stored during the drain, and the rows of one bulk operation
+///                    or recipe count its jobs, items or members.
 ///   submitted/s      Tasks per second that were added to a backlog, in batches of 1,000.
 ///   CPU/op           User and system CPU time of all server processes per operation.
 ///   client CPU/op    User and system CPU time of the client process and its descendants, such as
 ///                    `pinfold work` and its children, per operation.
 ///   total CPU/op     The sum of CPU/op and client CPU/op.
+///   CPU/job          The total CPU time of a backlog's submit and drain, per task.
 ///   median time,     Time from sending a request to reading its reply. Fixed-rate rows count from
 ///   p99, p99.9       the scheduled send time, and the failover row from the kill to the first
 ///                    accepted write. The backlog rows time single tasks from the submit to the
@@ -70,7 +72,7 @@ pub(crate) struct Args {
     /// List the rows and exit
     #[arg(long)]
     list: bool,
-    /// Number of rounds per row [default: 7 for most rows that compare task queues, otherwise 3]
+    /// Number of rounds per row [default: 7 for most backlogs of text, otherwise 3]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: Option<u16>,
     /// Seconds to measure each server in each round. A backlog or a chain always runs to its end
@@ -88,6 +90,10 @@ pub(crate) struct Args {
     /// commit and machine
     #[arg(long)]
     readme: bool,
+    /// Measure the build in this directory instead of making one. It must contain pinfold,
+    /// pinfold-load, libpinfold_node.so and lib_native.so, built from the current commit
+    #[arg(long, value_name = "DIR")]
+    build: Option<PathBuf>,
     /// Leave out the comparisons with etcd, whose server and load generator take minutes to build
     #[arg(long)]
     no_etcd: bool,
@@ -178,7 +184,7 @@ impl Harness<'_> {
 
 pub(crate) fn run(args: Args) -> Result<()> {
     if args.list {
-        ROWS.iter().for_each(|row| println!("{:15} {}", row.name, row.description));
+        ROWS.iter().for_each(|row| println!("{:20} {}", row.name, row.description));
         return Ok(());
     }
     let origin = Origin::current()?;
@@ -200,7 +206,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     file_limit::raise();
     let mut third_parties: Vec<_> = rows.iter().flat_map(|row| row.servers_to_compare()).collect();
     third_parties.retain(|kind| !(args.quick || args.no_etcd && *kind == Kind::Etcd));
-    let programs = Programs::prepare(args.quick, &third_parties)?;
+    let programs = Programs::prepare(args.build.as_deref(), args.quick, &third_parties)?;
     if args.readme && third_parties.contains(&Kind::ZooKeeper) && !programs.has(Kind::ZooKeeper) {
         bail!("--readme needs Apache ZooKeeper, which is not available; install Java and Maven");
     }

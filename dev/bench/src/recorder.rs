@@ -24,6 +24,9 @@ pub struct Measurement {
     /// The rate at which a backlog of tasks was submitted, in tasks per second.
     #[serde(default)]
     pub submitted_per_second: f64,
+    /// The CPU time of all processes per task, from its submit to its result, in microseconds.
+    #[serde(default)]
+    pub job_us: f64,
     /// The servers' CPU time per operation, in microseconds.
     pub server_us: f64,
     /// The load generator's CPU time per operation, in microseconds.

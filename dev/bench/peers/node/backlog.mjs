@@ -2,7 +2,10 @@
 //
 // The program submits TASKS tasks in bulk, drains them with one worker, and then runs SINGLES tasks
 // one at a time. It checks every result, and prints its report as one line of JSON. It also prints
-// a line at the start and at the end of each drain, at which the harness reads the CPU time.
+// a line at the start of each submit, and at the start and the end of each drain, at which the
+// harness reads the CPU time.
+
+import { create, handle } from "./values.mjs";
 
 const BATCH = 1000;
 const MAX_WARMUP_TASKS = 5000;
@@ -20,10 +23,10 @@ export const address = hosts;
 export const concurrency = numbers[0];
 
 /**
- * @typedef {object} MeasuredQueue A queue whose handler converts its payload to upper case.
- * @property {(payloads: string[]) => Promise<unknown>} [warmUp] Runs tasks in a worker that has a
+ * @typedef {object} MeasuredQueue A queue with the handler of `values.mjs`.
+ * @property {(payloads: unknown[]) => Promise<unknown>} [warmUp] Runs tasks in a worker that has a
  *   process of its own, and suspends it until the drain.
- * @property {(payloads: string[]) => Promise<string[]>} submit Submits tasks and returns their IDs.
+ * @property {(payloads: unknown[]) => Promise<string[]>} submit Submits tasks and returns the IDs.
  * @property {() => Promise<unknown>} [prepare] Prepares the drain. Its time does not count.
  * @property {(count: number) => Promise<void>} drain Starts the worker, and waits until `count`
  *   results are stored. The worker keeps running.
@@ -48,10 +51,12 @@ export async function measure(system, openQueue) {
 async function runPhases(queue, tasks, singles) {
   const batches = [];
   for (let first = 0; first < tasks; first += BATCH) {
-    batches.push(Array.from({ length: Math.min(BATCH, tasks - first) }, (_, i) => text(first + i)));
+    const length = Math.min(BATCH, tasks - first);
+    batches.push(Array.from({ length }, (_, offset) => create(first + offset, bytes)));
   }
   await queue.warmUp?.(batches.flat().slice(0, warmupTasks(tasks)));
   const ids = [];
+  console.log("submit started");
   const submit = await time(async () => {
     for (const batch of batches) ids.push(await queue.submit(batch));
   });
@@ -65,7 +70,7 @@ async function runPhases(queue, tasks, singles) {
   }
   const latencies = [];
   for (let index = 0; index < singles; index += 1) {
-    const payload = text(index);
+    const payload = create(index, bytes);
     const started = performance.now();
     check(payload, await queue.run(payload));
     latencies.push((performance.now() - started) * 1e3);
@@ -90,12 +95,8 @@ async function time(phase) {
   return { started, ended: seconds() };
 }
 
-/** @type {(index: number) => string} Returns a payload that no other task of the backlog has. */
-function text(index) {
-  return String(index).padEnd(bytes, "x");
-}
-
-/** @type {(payload: string, result: string) => void} */
+/** @type {(payload: unknown, result: string) => void} */
 function check(payload, result) {
-  if (result !== payload.toUpperCase()) throw new Error(`task ${payload} returned ${result}`);
+  const expected = handle(payload);
+  if (result !== expected) throw new Error(`a task returned ${result} instead of ${expected}`);
 }

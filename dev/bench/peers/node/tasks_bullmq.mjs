@@ -2,14 +2,18 @@
 
 import { createRequire } from "node:module";
 import { address, concurrency, measure } from "./backlog.mjs";
+import { describe } from "./redis_settings.mjs";
+import { handle, hasOptions } from "./values.mjs";
 
-const require = createRequire(import.meta.url);
-const { Queue, QueueEvents, Worker } = require("bullmq");
-const { Redis } = require("ioredis");
+const { Queue, QueueEvents, Worker } = createRequire(import.meta.url)("bullmq");
 const [host, port] = address.split(":");
 const connection = { host, port: Number(port), maxRetriesPerRequest: null };
 
-const upper = async ({ data }) => data.toUpperCase();
+const upper = async ({ data }) => handle(data);
+const backoff = { type: "exponential", delay: 500 };
+/** @type {(data: unknown) => object | undefined} */
+const optionsFor = (data) =>
+  hasOptions ? { jobId: `k${data}`, priority: 5, attempts: 5, backoff } : undefined;
 
 /** @type {(name: string) => import("./backlog.mjs").MeasuredQueue} */
 function openQueue(name) {
@@ -18,8 +22,8 @@ function openQueue(name) {
   let events;
   return {
     async submit(payloads) {
-      const jobs = await queue.addBulk(payloads.map((data) => ({ name: "upper", data })));
-      return jobs.map((job) => job.id);
+      const jobs = payloads.map((data) => ({ name: "upper", data, opts: optionsFor(data) }));
+      return (await queue.addBulk(jobs)).map((job) => job.id);
     },
     drain: (count) =>
       new Promise((resolve, reject) => {
@@ -46,18 +50,4 @@ function openQueue(name) {
   };
 }
 
-/** @type {() => Promise<{version: string, durability: string}>} */
-async function describe() {
-  const redis = new Redis(connection);
-  const setting = async (name) => Object.values(await redis.config("GET", name)).at(-1);
-  const [, server] = (await redis.info("server")).match(/redis_version:(\S+)/);
-  let durability = (await setting("save")) ? "periodic snapshots" : "no persistence";
-  if ((await setting("appendonly")) === "yes") {
-    durability = `appendfsync ${await setting("appendfsync")}`;
-  }
-  await redis.quit();
-  const { version } = require("bullmq/package.json");
-  return { version: `BullMQ ${version}, Redis ${server}`, durability };
-}
-
-await measure(await describe(), openQueue);
+await measure(await describe(connection), openQueue);

@@ -7,7 +7,7 @@ import { createRequire } from "node:module";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { address, concurrency, measure } from "./backlog.mjs";
-import { createApp } from "./upper_app.mjs";
+import { createApp, toArgument } from "./upper_app.mjs";
 
 const POLL_MS = 10;
 
@@ -51,7 +51,7 @@ function openQueue(name) {
       worker.signal("SIGSTOP");
     },
     async submit(payloads) {
-      const jobs = await upper.submitMany(payloads.map((payload) => [payload]));
+      const jobs = await upper.submitMany(payloads.map((payload) => [toArgument(payload)]));
       return jobs.map((job) => job.id);
     },
     async drain(count) {

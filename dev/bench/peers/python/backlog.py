@@ -8,7 +8,9 @@ import math
 import os
 import time
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
+
+from values import CASE
 
 BATCH = 1000
 MAX_WARMUP_TASKS = 5000
@@ -17,9 +19,9 @@ STALL_SECONDS = 60
 
 
 class MeasuredQueue(Protocol):
-    """A queue whose handler converts its payload to upper case."""
+    """A queue with the handler of `values.py`."""
 
-    def submit(self, payloads: list[str]) -> list[str]:
+    def submit(self, payloads: list[Any]) -> list[str]:
         """Submits tasks and returns their IDs."""
 
     def drain(self, count: int) -> None:
@@ -68,8 +70,9 @@ def measure(
 
 
 def run_phases(queue: MeasuredQueue, size: int, tasks: int) -> dict[str, float]:
-    payloads = [str(index).ljust(size, "x") for index in range(tasks)]
+    payloads = CASE.create(tasks, size)
     batches = [payloads[first : first + BATCH] for first in range(0, tasks, BATCH)]
+    print("submit started", flush=True)
     started = time.monotonic()
     ids = [queue.submit(batch) for batch in batches]
     submitted = time.monotonic()
@@ -89,6 +92,6 @@ def run_phases(queue: MeasuredQueue, size: int, tasks: int) -> dict[str, float]:
     }
 
 
-def check(payload: str, result: str) -> None:
-    if result != payload.upper():
-        raise RuntimeError(f"task {payload!r} returned {result!r}")
+def check(payload: Any, result: str) -> None:
+    if result != (expected := CASE.handler(payload)):
+        raise RuntimeError(f"a task returned {result!r} instead of {expected!r}")

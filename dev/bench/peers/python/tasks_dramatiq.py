@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import backlog
 import dramatiq
@@ -17,6 +18,7 @@ from dramatiq.brokers.redis import RedisBroker
 from dramatiq.results import Results
 from dramatiq.results.backends import RedisBackend
 from redis import Redis
+from values import CASE, handle_text
 
 # The worker imports this module, and reads the server's address from its environment.
 ADDRESS = os.environ.setdefault("REDIS_ADDRESS", sys.argv[1])
@@ -25,11 +27,7 @@ broker = RedisBroker(url=f"redis://{ADDRESS}/0")
 stored = Redis.from_url(f"redis://{ADDRESS}/1")
 broker.add_middleware(Results(backend=RedisBackend(client=stored)))
 dramatiq.set_broker(broker)
-
-
-@dramatiq.actor(store_results=True)
-def upper(payload: str) -> str:
-    return payload.upper()
+actor = dramatiq.actor(handle_text, store_results=True)
 
 
 class DramatiqQueue:
@@ -39,8 +37,8 @@ class DramatiqQueue:
         self._worker = worker
         os.killpg(worker, signal.SIGSTOP)
 
-    def submit(self, payloads: list[str]) -> list[str]:
-        return [upper.send(payload).message_id for payload in payloads]
+    def submit(self, payloads: list[Any]) -> list[str]:
+        return [actor.send(CASE.dump(payload)).message_id for payload in payloads]
 
     def drain(self, count: int) -> None:
         expected = stored.dbsize() + count
@@ -48,7 +46,7 @@ class DramatiqQueue:
         backlog.wait_for_results(stored.dbsize, expected)
 
     def results(self, ids: list[str]) -> list[str]:
-        return [upper.message().copy(message_id=task).get_result() for task in ids]
+        return [actor.message().copy(message_id=task).get_result() for task in ids]
 
     def close(self) -> None:
         """Leaves the worker running, because the warm-up and the measurement share it."""
@@ -59,7 +57,7 @@ def main() -> None:
     command = [sys.executable, "-m", "dramatiq", source.stem, "--log-file", os.devnull]
     with subprocess.Popen(command, cwd=source.parent, stdout=sys.stderr, process_group=0) as worker:
         try:
-            upper.send("is the worker ready?")
+            actor.send(CASE.dump(*CASE.create(1, args.bytes)))
             backlog.wait_for_results(stored.dbsize, 1)
             report = backlog.measure(args, lambda _: DramatiqQueue(worker.pid))
         finally:

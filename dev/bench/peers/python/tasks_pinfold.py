@@ -7,19 +7,19 @@ import subprocess
 import sys
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 
 import backlog
+from values import CASE, handle_text
 
 import pinfold
 
-
-def upper(payload: str) -> str:
-    return payload.upper()
-
+IS_TEXT = bool(os.environ.get("BENCH_AS_TEXT"))
+handler = handle_text if IS_TEXT else CASE.handler
 
 # `pinfold work` imports this module, and reads the queue's root from its environment.
 app = pinfold.App(os.environ.get("QUEUE_ROOT", "/unused"))
-app.task(upper)
+app.task(handler)
 
 
 class PinfoldQueue:
@@ -27,7 +27,7 @@ class PinfoldQueue:
 
     def __init__(self, client: pinfold.Client, name: str) -> None:
         self._client, self._app = client, pinfold.App(f"/{name}")
-        self._upper = self._app.task(upper)
+        self._task = self._app.task(handler)
         self._running = ExitStack()
         self._running.callback(self._app.close)
         source = Path(__file__)
@@ -37,11 +37,12 @@ class PinfoldQueue:
         self._running.enter_context(self._supervisor)
         self._running.callback(self._supervisor.terminate)
         self._running.callback(self._supervisor.send_signal, signal.SIGCONT)
-        self._upper.submit("is the worker ready?").result()
+        self.results(self.submit(CASE.create(1, 1)))
         self._supervisor.send_signal(signal.SIGSTOP)
 
-    def submit(self, payloads: list[str]) -> list[str]:
-        return [job.id for job in self._upper.submit_many([(payload,) for payload in payloads])]
+    def submit(self, payloads: list[Any]) -> list[str]:
+        calls = [(CASE.dump(payload) if IS_TEXT else payload,) for payload in payloads]
+        return [job.id for job in self._task.submit_many(calls)]
 
     def drain(self, count: int) -> None:
         def stored() -> int:

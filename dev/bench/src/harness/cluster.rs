@@ -17,6 +17,8 @@ use super::etcd::Etcd;
 use super::rows::Row;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
+/// The files of this workspace that the benchmarks run.
+const BUILT_FILES: [&str; 4] = ["pinfold", "pinfold-load", "libpinfold_node.so", "lib_native.so"];
 
 /// A server implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,12 +47,19 @@ pub(super) struct Programs {
 }
 
 impl Programs {
-    /// Builds this workspace's programs and fetches the `wanted` third-party servers.
-    pub(super) fn prepare(quick: bool, wanted: &[Kind]) -> Result<Programs> {
+    /// Builds this workspace's programs, unless they are in the directory `built`, and fetches the
+    /// `wanted` third-party servers.
+    pub(super) fn prepare(built: Option<&Path>, quick: bool, wanted: &[Kind]) -> Result<Programs> {
         let jars = || {
             zookeeper::unavailable_reason().map_or_else(zookeeper::jars, |why| Err(anyhow!(why)))
         };
-        let own = if quick {
+        let own = if let Some(built) = built {
+            let missing = BUILT_FILES.iter().find(|name| !built.join(name).is_file());
+            if let Some(name) = missing {
+                bail!("the directory {} of --build has no {name}", built.display());
+            }
+            built.canonicalize()?
+        } else if quick {
             workspace::build().and_then(|()| workspace::debug_dir())?
         } else {
             workspace::release_for_benchmarks()?

@@ -100,6 +100,7 @@ impl Outcome {
                 (Metric::ServerCpu, 1.0, "us/op server CPU"),
                 (Metric::ClientCpu, 1.0, "us/op client CPU"),
                 (Metric::TotalCpu, 1.0, "us/op in total"),
+                (Metric::JobCpu, 1.0, "us/job with its submit"),
                 (Metric::Median, 1.0, "us p50"),
                 (Metric::P99, 1.0, "us p99"),
                 (Metric::P999, 1.0, "us p99.9"),

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 
 use super::comparison::{Outcome, Ratio};
-use super::target::Metric::{self, Median, Memory, SubmitRate, Throughput};
+use super::target::Metric::{self, JobCpu, Median, Memory, SubmitRate, Throughput};
 
 /// The title, the row and the metric of each result, in the order of the page.
 const HEADLINES: &[(&str, &str, Metric)] = &[
@@ -12,6 +12,10 @@ const HEADLINES: &[(&str, &str, Metric)] = &[
     ("Drain with 2,000 slots, Node", "tasks-node-2000", Throughput),
     ("Drain under pinfold work, Node", "tasks-node-work", Throughput),
     ("Drain under pinfold work, Python", "tasks-python", Throughput),
+    ("CPU time of a tiny job, Python", "tasks-python", JobCpu),
+    ("CPU time of an order of 20 lines, Python", "order-20", JobCpu),
+    ("CPU time of an order of 200 lines, Python", "order-200", JobCpu),
+    ("CPU time of an order of 20 lines, Node", "objects-20", JobCpu),
     ("Submit in bulk, Node", "tasks-node", SubmitRate),
     ("One job to its result, Node", "tasks-node", Median),
     ("Chain of 1,000 steps, Node", "chain-node", Throughput),

@@ -1,4 +1,4 @@
-//! Measures the rows that compare task queues, on a backlog or on a workflow.
+//! Measures the rows that compare task queues, on a backlog, a workflow or a bulk operation.
 //!
 //! Every measurement starts its own servers, so it never inherits the results of an earlier one.
 //! Rows that have a contestant in common take their turns together, and share its measurements.
@@ -22,20 +22,20 @@ use super::threads::ThreadProfile;
 
 /// The number of tasks that run one at a time after the drain.
 const SINGLES: u64 = 300;
-/// Dramatiq's backlog, because the full one would take half a minute per round.
-const DRAMATIQ_TASKS: u64 = 10_000;
 /// The minimum duration of the warm-up and of the measurement, which both run whole workflows.
 const WORKFLOW_SECONDS: f64 = 1.0;
 const QUICK_TASKS: u64 = 20;
 const QUICK_SINGLES: u64 = 2;
 
 /// The line of JSON that a backlog program prints. `peers/node/backlog.mjs` defines the procedure.
+/// `peers/node/operations.mjs` reports its operation as a drain.
 #[derive(serde::Deserialize)]
 struct BacklogReport {
     /// The names and versions of the third-party programs. It is absent for Pinfold.
     version: Option<String>,
     durability: String,
     tasks: u64,
+    #[serde(default)]
     submitted_per_second: f64,
     /// The start and the end of the drain, in seconds on the monotonic clock.
     drain_started: f64,
@@ -57,6 +57,9 @@ struct WorkflowReport {
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Contestant {
     library: Library,
+    case: &'static str,
+    /// Whether the program converts its values to JSON text, instead of leaving that to Pinfold.
+    is_text: bool,
     servers: usize,
     /// The worker's concurrency.
     slots: usize,
@@ -69,9 +72,19 @@ impl Contestant {
     /// Returns `true` if a row compares the time of this contestant's single tasks.
     fn times_singles(&self) -> bool {
         use Library::{BullMq, DurableBullMq, NodeTasks};
-        let is_standard = (self.servers, self.slots) == (1, Row::QUEUE.window);
+        let is_standard = (self.servers, self.slots, self.case, self.bytes)
+            == (1, Row::QUEUE.window, Row::QUEUE.case, Row::QUEUE.bytes);
         is_standard && matches!(self.library, NodeTasks | BullMq | DurableBullMq)
     }
+}
+
+/// The CPU time of the servers and of the program, in that order, at each event of a backlog.
+#[derive(Default)]
+struct CpuTimes {
+    /// `None` if the program does not report this event.
+    submit_started: Option<[Duration; 2]>,
+    drain_started: [Duration; 2],
+    drain_ended: [Duration; 2],
 }
 
 /// A contestant's program and its measurements so far.
@@ -86,17 +99,17 @@ impl Harness<'_> {
     /// compare task queues has none.
     fn contestants(&self, row: &Row) -> Vec<(&'static str, Contestant)> {
         let Method::Queue(library) = row.method else { return Vec::new() };
-        let Row { servers, window: slots, bytes, .. } = *row;
+        let Row { case, servers, window: slots, bytes, .. } = *row;
         let tasks = if self.quick { QUICK_TASKS } else { row.nodes };
-        let ours = Contestant { library, servers, slots, bytes, tasks };
+        let ours = Contestant { library, case, is_text: false, servers, slots, bytes, tasks };
         let theirs = |baseline| match baseline {
             Baseline::OneServer => Some(Contestant { servers: 1, ..ours }),
-            Baseline::TenthOfTasks => Some(Contestant { tasks: tasks / 10, ..ours }),
+            Baseline::TenthOfSize => Some(Contestant { tasks: tasks / 10, ..ours }),
+            Baseline::JsonText => Some(Contestant { is_text: true, ..ours }),
             Baseline::Client(library) if self.quick && !library.is_ours() => None,
-            Baseline::Client(library @ Library::Dramatiq) => {
-                Some(Contestant { library, tasks: DRAMATIQ_TASKS, ..ours })
+            Baseline::Client(library) => {
+                Some(Contestant { library, tasks: tasks.min(library.max_tasks()), ..ours })
             }
-            Baseline::Client(library) => Some(Contestant { library, ..ours }),
             _ => None,
         };
         let mut all = vec![(library.name(), ours)];
@@ -152,11 +165,13 @@ impl Harness<'_> {
     }
 
     fn take_turn(&self, contestant: &Contestant, progress: &mut Progress) -> Result<()> {
-        let Contestant { library, servers, slots, bytes, tasks } = *contestant;
+        let Contestant { library, case, is_text, servers, slots, bytes, tasks } = *contestant;
         let Progress { program, series } = progress;
         let store = self.start_store(library, &Row { servers, ..Row::QUEUE })?;
         let mut command = Command::new(program.get_program());
         command.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        // The workers that the program starts inherit these variables.
+        command.env("BENCH_CASE", case).env("BENCH_AS_TEXT", if is_text { "1" } else { "" });
         command.args(program.get_args()).arg(store.address()?);
         if matches!(library, Library::NodeChain | Library::BullMqChain) {
             let seconds = WORKFLOW_SECONDS.min(self.seconds);
@@ -178,7 +193,7 @@ impl Harness<'_> {
             }
             _ => run_backlog(&mut command, &store)?,
         };
-        series.push_report(report, cpu);
+        series.push_report(report, &cpu);
         Ok(())
     }
 }
@@ -191,38 +206,42 @@ fn run_workflows(command: &mut Command) -> Result<Measurement> {
     Ok(Measurement { operations, seconds, per_second, ..Measurement::default() })
 }
 
-/// Runs a backlog program. Returns its report, and the CPU time that the servers and the program
-/// used during its last drain.
-fn run_backlog(command: &mut Command, store: &Store) -> Result<(BacklogReport, [Duration; 2])> {
+/// Runs a backlog program. Returns its report, and the CPU times of its last backlog.
+fn run_backlog(command: &mut Command, store: &Store) -> Result<(BacklogReport, CpuTimes)> {
     let mut program = command.stdout(Stdio::piped()).spawn().context("cannot start the program")?;
     let output = BufReader::new(program.stdout.take().context("no output")?);
     let cpu_times = || process_tree::cpu_times([&store.process_ids(), &[program.id()]]);
-    let (mut started, mut ended, mut last) =
-        (Default::default(), Default::default(), String::new());
+    let (mut cpu, mut last) = (CpuTimes::default(), String::new());
     for line in output.lines().map_while(Result::ok) {
         match &*line {
-            "drain started" => started = cpu_times(),
-            "drain ended" => ended = cpu_times(),
+            "submit started" => cpu.submit_started = Some(cpu_times()),
+            "drain started" => cpu.drain_started = cpu_times(),
+            "drain ended" => cpu.drain_ended = cpu_times(),
             _ => last = line,
         }
     }
     let status = program.wait()?;
     ensure!(status.success(), "{command:?}: {status}");
     let report = serde_json::from_str(&last).with_context(|| format!("invalid report {last:?}"))?;
-    let [started, ended]: [[Duration; 2]; 2] = [started, ended];
-    Ok((report, std::array::from_fn(|side| ended[side].saturating_sub(started[side]))))
+    Ok((report, cpu))
 }
 
 impl Series {
-    fn push_report(&mut self, report: BacklogReport, cpu: [Duration; 2]) {
+    fn push_report(&mut self, report: BacklogReport, cpu: &CpuTimes) {
         let (p50, p99) = (report.single_p50_us, report.single_p99_us);
         let seconds = report.drain_ended - report.drain_started;
-        let [server_us, load_us] = cpu.map(|time| time.as_secs_f64() * 1e6 / report.tasks as f64);
+        let per_task_since = |start: [Duration; 2]| {
+            let times = [0, 1].map(|side| cpu.drain_ended[side].saturating_sub(start[side]));
+            times.map(|time| time.as_secs_f64() * 1e6 / report.tasks as f64)
+        };
+        let [server_us, load_us] = per_task_since(cpu.drain_started);
+        let job_us = cpu.submit_started.map_or(0.0, |start| per_task_since(start).iter().sum());
         self.rounds.push(Measurement {
             operations: report.tasks,
             seconds,
             per_second: report.tasks as f64 / seconds,
             submitted_per_second: report.submitted_per_second,
+            job_us,
             server_us,
             load_us,
             latency: Latency { p50, p99, ..Latency::default() },

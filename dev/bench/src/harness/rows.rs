@@ -18,8 +18,8 @@ pub(super) enum Method {
     Failover,
     /// Runs the `steady` workload with and without closing sessions of `nodes` ephemeral znodes.
     Bursts,
-    /// Runs a backlog or a chain of `nodes` tasks with this library, and with each of the row's
-    /// baselines. `window` is the worker's concurrency.
+    /// Runs a backlog, a workflow or an operation of `nodes` tasks with this library, and with each
+    /// of the row's baselines. `window` is the worker's concurrency.
     Queue(Library),
 }
 
@@ -28,10 +28,13 @@ pub(super) struct Row {
     pub(super) name: &'static str,
     pub(super) description: &'static str,
     pub(super) method: Method,
+    /// The name of a task's value or of an operation, in the tables of the programs in `peers`.
+    pub(super) case: &'static str,
     pub(super) servers: usize,
     pub(super) sessions: usize,
     /// The number of operations in flight per session.
     pub(super) window: usize,
+    /// The size of a znode or a text. For a `case` with lines or items, it is their number.
     pub(super) bytes: usize,
     pub(super) nodes: u64,
     /// The default number of rounds. If a round permanently changes the server's memory use, it is
@@ -46,6 +49,7 @@ impl Row {
         name: "",
         description: "",
         method: Method::Load(Workload::Get),
+        case: "text",
         servers: 1,
         sessions: 64,
         window: 16,
@@ -59,6 +63,52 @@ impl Row {
     /// result is committed.
     pub(super) const QUEUE: Row =
         Row { sessions: 1, window: 100, bytes: 100, nodes: 30_000, rounds: 7, ..Row::DEFAULT };
+
+    /// The defaults for the rows about the values of Python's tasks.
+    const PYTHON_VALUES: Row = Row {
+        method: Method::Queue(PythonTasks),
+        rounds: 3,
+        targets: &[(JsonText, JobCpu, AtMost(2.0))],
+        ..Row::QUEUE
+    };
+
+    /// The defaults for the rows about Pydantic's orders.
+    const ORDERS: Row = Row {
+        case: "order",
+        targets: &[
+            (Client(Celery), JobCpu, AtMost(1.0)),
+            (Client(Dramatiq), JobCpu, Any),
+            (JsonText, JobCpu, AtMost(1.5)),
+        ],
+        ..Row::PYTHON_VALUES
+    };
+
+    /// The defaults for the rows about the values and options of Node's tasks.
+    const NODE_VALUES: Row = Row {
+        method: Method::Queue(NodeTasks),
+        rounds: 3,
+        targets: &[(Client(BullMq), JobCpu, AtMost(2.0)), (Client(BullMq), Throughput, Any)],
+        ..Row::QUEUE
+    };
+
+    /// The defaults for the rows about Node's objects.
+    const OBJECTS: Row = Row {
+        case: "order",
+        targets: &[(Client(BullMq), JobCpu, Any), (JsonText, JobCpu, AtMost(2.0))],
+        ..Row::NODE_VALUES
+    };
+
+    /// The defaults for the rows that time one operation on many jobs.
+    const BULK: Row = Row {
+        method: Method::Queue(NodeOperation),
+        nodes: 10_000,
+        rounds: 3,
+        targets: &[(Client(BullMqOperation), Throughput, AtLeast(0.5))],
+        ..Row::QUEUE
+    };
+
+    /// The defaults for the crowded recipes. Ten times the size may cost 15 times as much.
+    const CROWDED: Row = Row { targets: &[(TenthOfSize, Throughput, AtLeast(0.67))], ..Row::BULK };
 
     pub(super) fn baselines(&self) -> impl Iterator<Item = Baseline> {
         self.targets.iter().map(|(baseline, _, _)| *baseline)
@@ -183,7 +233,10 @@ pub(super) const ROWS: &[Row] = &[
         description: "Python, a backlog of 30,000 tasks, `pinfold work` with a process per core",
         method: Method::Queue(PythonTasks),
         targets: &[
+            (Client(Celery), Throughput, Any),
+            (Client(Celery), JobCpu, Any),
             (Client(Dramatiq), Throughput, AtLeast(2.5)),
+            (Client(Dramatiq), JobCpu, Any),
             (Client(Dramatiq), TotalCpu, Any),
             (Client(Dramatiq), SubmitRate, Any),
         ],
@@ -198,12 +251,145 @@ pub(super) const ROWS: &[Row] = &[
         ..Row::QUEUE
     },
     Row {
+        name: "order-20",
+        description: "Python, a Pydantic order of 20 lines",
+        bytes: 20,
+        nodes: 5_000,
+        ..Row::ORDERS
+    },
+    Row {
+        name: "order-200",
+        description: "Python, a Pydantic order of 200 lines",
+        bytes: 200,
+        nodes: 1_500,
+        ..Row::ORDERS
+    },
+    Row {
+        name: "order-1000",
+        description: "Python, a Pydantic order of 1,000 lines",
+        bytes: 1_000,
+        nodes: 400,
+        ..Row::ORDERS
+    },
+    Row {
+        name: "order-checked",
+        description: "Python, a Pydantic order of 200 lines with constraints and a union",
+        case: "checked order",
+        bytes: 200,
+        nodes: 1_000,
+        ..Row::PYTHON_VALUES
+    },
+    Row {
+        name: "dataclass",
+        description: "Python, an order of 200 lines as dataclasses",
+        case: "dataclass",
+        bytes: 200,
+        nodes: 1_000,
+        ..Row::PYTHON_VALUES
+    },
+    Row {
+        name: "numbers",
+        description: "Python, a `list[int]` of 10,000 numbers",
+        case: "numbers",
+        bytes: 10_000,
+        nodes: 500,
+        ..Row::PYTHON_VALUES
+    },
+    Row {
+        name: "dicts",
+        description: "Python, 1,000 dicts without an annotation",
+        case: "dicts",
+        bytes: 1_000,
+        nodes: 400,
+        ..Row::PYTHON_VALUES
+    },
+    Row {
+        name: "objects-20",
+        description: "Node, an order of 20 lines as plain objects",
+        bytes: 20,
+        nodes: 15_000,
+        ..Row::OBJECTS
+    },
+    Row {
+        name: "objects-1000",
+        description: "Node, an order of 1,000 lines as plain objects",
+        bytes: 1_000,
+        nodes: 1_000,
+        ..Row::OBJECTS
+    },
+    Row {
+        name: "payload-20k",
+        description: "Node, payloads and results of 20 KB",
+        bytes: 20_000,
+        nodes: 5_000,
+        ..Row::NODE_VALUES
+    },
+    Row {
+        name: "payload-500k",
+        description: "Node, payloads and results of 500 KB",
+        bytes: 500_000,
+        nodes: 200,
+        ..Row::NODE_VALUES
+    },
+    Row {
+        name: "options",
+        description: "Node, tasks with a key, a priority and a backoff",
+        case: "options",
+        nodes: 15_000,
+        ..Row::NODE_VALUES
+    },
+    Row {
+        name: "fan-in",
+        description: "Node, a workflow in which one job receives 5,000 results",
+        case: "fan-in",
+        nodes: 5_000,
+        ..Row::BULK
+    },
+    Row {
+        name: "purge",
+        description: "Node, a purge of 10,000 waiting jobs",
+        case: "purge",
+        ..Row::BULK
+    },
+    Row {
+        name: "retry",
+        description: "Node, a retry of 10,000 failed jobs",
+        case: "retry",
+        ..Row::BULK
+    },
+    Row {
+        name: "existing-keys",
+        description: "Node, a bulk submit of 10,000 existing keys",
+        case: "existing keys",
+        ..Row::BULK
+    },
+    Row {
+        name: "crowded-lock",
+        description: "Node, a lock that passes through 2,000 waiting contenders",
+        case: "lock",
+        nodes: 2_000,
+        ..Row::CROWDED
+    },
+    Row {
+        name: "crowded-barrier",
+        description: "Node, a double barrier with 1,000 members",
+        case: "barrier",
+        nodes: 1_000,
+        ..Row::CROWDED
+    },
+    Row {
+        name: "crowded-queue",
+        description: "Node, a `put` and a `take` for each of a queue's 10,000 items",
+        case: "queue",
+        ..Row::CROWDED
+    },
+    Row {
         name: "tasks-million",
         description: "Node, a backlog of 1,000,000 tasks, `app.worker()` with 100 slots",
         method: Method::Queue(NodeTasks),
         nodes: 1_000_000,
         rounds: 2,
-        targets: &[(TenthOfTasks, Throughput, AtLeast(0.9)), (TenthOfTasks, SubmitRate, Any)],
+        targets: &[(TenthOfSize, Throughput, AtLeast(0.9)), (TenthOfSize, SubmitRate, Any)],
         ..Row::QUEUE
     },
 ];

@@ -28,8 +28,8 @@ impl Harness<'_> {
             Ok(Store::Redis { server, _data: data })
         };
         match library {
-            Library::BullMq | Library::Dramatiq => redis(&[]),
-            Library::DurableBullMq | Library::BullMqChain => {
+            Library::BullMq | Library::Celery | Library::Dramatiq => redis(&[]),
+            Library::DurableBullMq | Library::BullMqChain | Library::BullMqOperation => {
                 redis(&["--appendonly", "yes", "--appendfsync", "always"])
             }
             Library::River | Library::GraphileWorker => self.start_postgres(),

@@ -18,8 +18,10 @@ pub(super) enum Baseline {
     Undisturbed,
     /// Pinfold itself, on one server instead of the row's ensemble.
     OneServer,
-    /// Pinfold itself, with a tenth of the row's backlog.
-    TenthOfTasks,
+    /// Pinfold itself, with a tenth of the row's tasks, items or members.
+    TenthOfSize,
+    /// Pinfold itself, if the program converts each of the row's values to and from JSON text.
+    JsonText,
 }
 
 impl Baseline {
@@ -29,7 +31,8 @@ impl Baseline {
             Baseline::Client(library) => library.name(),
             Baseline::Undisturbed => "Pinfold, undisturbed",
             Baseline::OneServer => "Pinfold, one server",
-            Baseline::TenthOfTasks => "Pinfold, a tenth of the tasks",
+            Baseline::TenthOfSize => "Pinfold, a tenth of the size",
+            Baseline::JsonText => "Pinfold, as JSON text",
         }
     }
 }
@@ -46,6 +49,8 @@ pub(super) enum Metric {
     ClientCpu,
     /// The CPU time of the servers and the clients together.
     TotalCpu,
+    /// That time for both the submit and the drain of a backlog.
+    JobCpu,
     Memory,
 }
 
@@ -60,6 +65,7 @@ impl Metric {
             Metric::ServerCpu => "CPU/op",
             Metric::ClientCpu => "client CPU/op",
             Metric::TotalCpu => "total CPU/op",
+            Metric::JobCpu => "CPU/job",
             Metric::Memory => "resident memory",
         }
     }
@@ -75,6 +81,7 @@ impl Metric {
             Metric::ServerCpu => of.server_us,
             Metric::ClientCpu => of.load_us,
             Metric::TotalCpu => of.server_us + of.load_us,
+            Metric::JobCpu => of.job_us,
             Metric::Memory => of.resident_after as f64,
         }
     }
@@ -87,7 +94,7 @@ impl Metric {
     pub(super) fn format(self, value: f64) -> String {
         match self {
             Metric::Throughput | Metric::SubmitRate => format!("{}/s", significant(value, 3)),
-            Metric::Median | Metric::P99 | Metric::P999 => {
+            Metric::Median | Metric::P99 | Metric::P999 | Metric::JobCpu => {
                 format!("{} ms", significant(value / 1e3, 3))
             }
             Metric::ServerCpu | Metric::ClientCpu | Metric::TotalCpu => {

@@ -66,10 +66,11 @@ pub fn prepare() -> Result<()> {
     step::once(&PREPARED, || build(&mut Steps::new(2), || workspace::library("pinfold-node")))
 }
 
-/// Like [`prepare`], but with optimisations. The next development build replaces the module.
-pub fn prepare_optimised() -> Result<()> {
+/// Like [`prepare`], but with the module and the program in the directory `built`. The next
+/// development build replaces them.
+pub fn prepare_from(built: &Path) -> Result<()> {
     static PREPARED: OnceLock<Result<()>> = OnceLock::new();
-    step::once(&PREPARED, || build(&mut Steps::new(2), workspace::release_for_benchmarks))
+    step::once(&PREPARED, || build(&mut Steps::new(2), || Ok(built.to_owned())))
 }
 
 /// Returns the `node_modules` directory into which [`prepare`] links the package.

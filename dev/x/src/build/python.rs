@@ -80,20 +80,15 @@ pub fn interpreter_with(name: &str, requirements: &str) -> Result<PathBuf> {
     install(&workspace::library("pinfold-python")?, name, requirements)
 }
 
-/// Like [`interpreter`], but with optimisations. The next development build replaces the module.
-pub fn optimised_interpreter() -> Result<PathBuf> {
-    install(&workspace::release_for_benchmarks()?, "python", "")
-}
-
 fn package() -> PathBuf {
     workspace::root().join("python")
 }
 
 /// Copies the native module from the directory `built` into the package's sources.
 ///
-/// Returns the interpreter of a cached virtual environment. That environment imports the package
-/// directly from the sources.
-fn install(built: &Path, name: &str, requirements: &str) -> Result<PathBuf> {
+/// Returns the interpreter of the cached virtual environment `name`, which has `requirements` and
+/// imports the package directly from the sources.
+pub fn install(built: &Path, name: &str, requirements: &str) -> Result<PathBuf> {
     let sources = package().join("src");
     files::copy(
         &built.join(format!("lib_native{DLL_SUFFIX}")),
