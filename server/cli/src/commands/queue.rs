@@ -6,8 +6,8 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use pinfold_client::Client;
 use pinfold_recipes::{
-    Cause, QueueCounts, SubmittedTask, TaskId, TaskOptions, TaskQueue, TaskResult, TaskStatus,
-    max_payload,
+    Cause, DeadLetter, QueueCounts, SubmittedTask, TaskId, TaskOptions, TaskQueue, TaskResult,
+    TaskState, TaskStatus, max_payload,
 };
 
 use super::Failure;
@@ -19,6 +19,7 @@ use crate::output::{self, escape};
 mod attempts;
 mod counts;
 mod existence;
+mod failure_details;
 mod key_check;
 mod limit;
 mod log;
@@ -72,6 +73,10 @@ pub(crate) enum QueueCommand {
     Show(TaskArgs),
     /// Prints a job's state and the outcome of its last attempt. Exits with status 1 if the job
     /// does not exist.
+    ///
+    /// For a dead letter, the command also prints the task, the arguments, the error's type and the
+    /// stack trace to standard error. With --json, the object has `name`, `error_type` and `trace`
+    /// instead.
     Status(TaskArgs),
     /// Prints job counts, waiting times and processing times.
     Metrics(ReportArgs),
@@ -99,6 +104,9 @@ pub(crate) enum QueueCommand {
     /// already finished or does not exist.
     Cancel(Cancel),
     /// Lists the dead letters and the reason why each job failed.
+    ///
+    /// With --json, each object also has the job's payload, `name`, `error_type` and `trace`.
+    /// `queue status` shows those for one job.
     Dead(DeadArgs),
     /// Runs failed jobs again under their IDs, and prints the IDs.
     ///
@@ -481,19 +489,26 @@ async fn status(arguments: &TaskArgs) -> Result<u8, Failure> {
             ));
             return Ok(1);
         };
-        print(&status_line(&found, arguments.json))?;
+        let letter = match found.state {
+            TaskState::Dead => queue.dead_letter(&task).await?,
+            _ => None,
+        };
+        print(&status_line(&found, letter.as_ref(), arguments.json))?;
+        if let Some(letter) = letter.filter(|_| !arguments.json) {
+            output::print_diagnostic(&failure_details::describe(&letter));
+        }
         Ok(0)
     })
     .await
 }
 
-fn status_line(found: &TaskStatus, json: bool) -> String {
+fn status_line(found: &TaskStatus, letter: Option<&DeadLetter>, json: bool) -> String {
     let TaskStatus { task, state: place, attempt, worker, setback, waits_for } = found;
     let place = place.as_str();
     let cause = setback.as_ref().map(|(cause, _)| cause.as_str());
     let reason = setback.as_ref().map(|(_, reason)| reason);
     let line = if json {
-        serde_json::json!({
+        let mut object = serde_json::json!({
             "task": task.as_str(),
             "place": place,
             "attempt": attempt,
@@ -501,8 +516,11 @@ fn status_line(found: &TaskStatus, json: bool) -> String {
             "cause": cause,
             "reason": reason,
             "waits_for": waits_for,
-        })
-        .to_string()
+        });
+        if let Some(letter) = letter {
+            failure_details::add_fields(&mut object, letter);
+        }
+        object.to_string()
     } else {
         let setback = cause.zip(reason).map(|(cause, reason)| format!("{cause}: {reason}"));
         let columns = [&format!("{task}  {place}  attempt {attempt}"), worker];

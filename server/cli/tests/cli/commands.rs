@@ -11,6 +11,7 @@ mod copying;
 mod credentials;
 mod discovery;
 mod empty_variables;
+mod failed_jobs;
 mod holders;
 mod inspection;
 mod limits;

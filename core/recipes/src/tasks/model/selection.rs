@@ -1,6 +1,6 @@
 //! The predicate that selects jobs. Every filter of an API converts to it.
 
-mod arguments;
+pub(crate) mod arguments;
 pub(crate) mod text;
 
 use self::text::TextSearch;

@@ -48,6 +48,8 @@ pub struct DeadLetter {
     pub cause: Cause,
     /// A human-readable description of the failure.
     pub reason: String,
+    /// The type of the failure, such as the class of an exception. Empty if it has none.
+    pub error_type: String,
     /// The stack trace of the handler's most recent exception, truncated to 8 KiB. Empty if there
     /// is none.
     pub trace: String,
@@ -164,9 +166,21 @@ impl DeadTask {
 
     pub(crate) fn into_letter(self) -> DeadLetter {
         let options = self.head.task.as_deref().map(TaskOptions::from_head).unwrap_or_default();
+        let error_type = self.head.error_type().to_owned();
         let DeadTask { task, head, payload, .. } = self;
         let DeadHead { attempt, worker, cause, reason, trace, ended_ms, .. } = head;
-        DeadLetter { task, attempt, worker, cause, reason, trace, ended_ms, payload, options }
+        DeadLetter {
+            task,
+            attempt,
+            worker,
+            cause,
+            reason,
+            error_type,
+            trace,
+            ended_ms,
+            payload,
+            options,
+        }
     }
 }
 

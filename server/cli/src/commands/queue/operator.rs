@@ -9,6 +9,7 @@ use futures::stream::{self, StreamExt};
 use pinfold_client::{ErrorCode, Outcome};
 use pinfold_recipes::{Cause, DeadLetter, Latency, QueueMetrics, TaskId, TaskQueue};
 
+use super::failure_details::{add_fields, task_name};
 use super::selection::{warn_of_unknown_names, with_aliases};
 use super::{QueueSession, format_counts, id_line, parse_task_id, print, with_queue};
 use crate::commands::Failure;
@@ -78,6 +79,9 @@ pub(crate) struct DeadArgs {
     /// or unreadable. Separate several causes with commas.
     #[arg(long = "cause", value_name = "CAUSE", value_delimiter = ',', value_parser = parse_cause)]
     causes: Vec<Cause>,
+    /// Lists only the dead letters of this task. May be repeated [default: any task].
+    #[arg(long = "name", visible_alias = "task", value_name = "NAME")]
+    names: Vec<String>,
     #[command(flatten)]
     report: ReportArgs,
 }
@@ -271,10 +275,14 @@ pub(crate) async fn cancel(arguments: &Cancel) -> Result<u8, Failure> {
 }
 
 /// Prints the selected dead letters, fetching them in batches.
-pub(crate) async fn dead(DeadArgs { causes, report }: &DeadArgs) -> Result<u8, Failure> {
+pub(crate) async fn dead(DeadArgs { causes, names, report }: &DeadArgs) -> Result<u8, Failure> {
     let work = async |queue: TaskQueue| {
+        let names = if names.is_empty() { Vec::new() } else { with_aliases(&queue, names).await? };
         for tasks in queue.dead_tasks(causes).await?.chunks(BATCH_SIZE) {
-            let letters = queue.dead_letters_of(tasks).await?;
+            let mut letters = queue.dead_letters_of(tasks).await?;
+            if !names.is_empty() {
+                letters.retain(|letter| names.iter().any(|name| name == task_name(letter)));
+            }
             let lines: String = letters.iter().map(|letter| line(letter, report.json)).collect();
             if !stream_stdout(lines).await? {
                 break;
@@ -293,7 +301,7 @@ fn line(letter: &DeadLetter, json: bool) -> String {
         return format!("{task}  {cause:<10}  attempt {attempt}  {worker}  {}\n", one_line(reason));
     }
     let (name, payload) = encode_payload(payload);
-    let line = serde_json::json!({
+    let mut line = serde_json::json!({
         "task": task.as_str(),
         "attempt": attempt,
         "worker": worker,
@@ -302,6 +310,7 @@ fn line(letter: &DeadLetter, json: bool) -> String {
         "ended_ms": ended_ms,
         name: payload,
     });
+    add_fields(&mut line, letter);
     format!("{line}\n")
 }
 

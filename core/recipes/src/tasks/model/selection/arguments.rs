@@ -95,7 +95,7 @@ fn split_list(list: &str) -> Vec<&str> {
 }
 
 /// Returns `text` without the whitespace between its tokens, or `None` if it is not JSON.
-fn compact_json(text: &str) -> Option<String> {
+pub fn compact_json(text: &str) -> Option<String> {
     serde_json::from_str::<IgnoredAny>(text).ok()?;
     String::from_utf8(compact(text.as_bytes())).ok()
 }
