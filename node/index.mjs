@@ -47,6 +47,7 @@ export const {
   PersistentNode,
   PinfoldError,
   PriorityQueue,
+  putData,
   Queue,
   READ_ACL,
   ReadWriteLock,
@@ -66,6 +67,7 @@ export const {
   watchChildren,
   watchData,
   WatchMode,
+  watchOwners,
   WatchType,
   Worker,
 } = pinfold;

@@ -7,6 +7,5 @@ import pinfold
 
 color = sys.argv[1] if len(sys.argv) > 1 else "green"
 with pinfold.Client(os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")) as client:
-    pinfold.ensure_path(client, "/color")
-    stat = client.set("/color", color.encode())
-    print("changes so far:", stat.version)
+    pinfold.put_data(client, "/color", color.encode())
+    print("the color is now", color)

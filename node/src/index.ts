@@ -71,6 +71,7 @@ export {
   type SemaphoreOptions,
 } from "./recipes/lock";
 export { Consumption, LockingQueue, type PutOptions } from "./recipes/locking-queue";
+export { type Owner, watchOwners } from "./recipes/owners";
 export { Partitioner, type PartitionerOptions } from "./recipes/partitioner";
 export { type NodeOptions, PersistentNode } from "./recipes/persistent-node";
 export { PriorityQueue, Queue } from "./recipes/queue";
@@ -104,7 +105,7 @@ export {
   Worker,
   type WorkerOptions,
 } from "./recipes/tasks/worker";
-export { copyTree, deleteTree, ensurePath } from "./recipes/tree";
+export { copyTree, deleteTree, ensurePath, putData } from "./recipes/tree";
 export { Server } from "./server";
 export { EventStream } from "./stream";
 export {

@@ -42,10 +42,11 @@ test("every operation of a recipe is offered", () => {
   const text = sources.map((name) => readFileSync(new URL(name, folder), "utf8")).join("");
   const operations = api.recipes.flatMap((recipe) => recipe.operations.map(({ name }) => name));
   // The App reads dead letters by task through the core. The worker reaches the others through
-  // `worker_serve`, `worker_serve_app` and `worker_settle`.
+  // `worker_serve`, `worker_serve_app` and `worker_settle`. A member uses `partitioner_join`.
   assert.deepEqual(
     operations.filter((name) => !text.includes(`"${name}"`)),
     [
+      "partitioner_start",
       "task_queue_dead_letters_of",
       "schedule_declare",
       "worker_start",

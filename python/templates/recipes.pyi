@@ -8,6 +8,7 @@ from typing_extensions import Self, Unpack
 from pinfold import _recipes
 from pinfold._native import MultiOp
 from pinfold._recipes import Fatal as Fatal, GiveBack as GiveBack, to_json as to_json
+from pinfold._recipes import Owner as Owner
 from pinfold._stream import Stream  # sync
 from pinfold._stream import AsyncStream  # asyncio
 # vocabulary
@@ -245,8 +246,20 @@ def watch_children(
     timeout: float | None = None,
     wait: bool = False,
 ) -> Reply[StateWatch]: ...
+def watch_owners(
+    client: Client,
+    path: str,
+    callback: Callable[[dict[str, Owner]], object],
+    *,
+    on_error: Callable[[Error], object] | None = None,
+    timeout: float | None = None,
+    wait: bool = False,
+) -> Reply[StateWatch]: ...
 
 def ensure_path(client: Client, path: str, timeout: float | None = None) -> Reply[None]: ...
+def put_data(
+    client: Client, path: str, data: bytes, timeout: float | None = None
+) -> Reply[None]: ...
 def delete_tree(client: Client, path: str, timeout: float | None = None) -> Reply[None]: ...
 def copy_tree(
     client: Client, path: str, to: str, timeout: float | None = None
@@ -289,6 +302,7 @@ def partitioner(
     timeout: float | None = None,
     *,
     even: bool = False,
+    data: bytes = b"",
 ) -> Reply[Partitioner]: ...
 
 class Queue(_recipes.Queue):

@@ -54,6 +54,8 @@ def test_every_operation_of_a_recipe_is_offered() -> None:
     indirect = ["schedule_declare", "worker_start", "worker_fail", "worker_retry", "worker_release"]
     # A failed job reads its dead letter with `task_queue_job`, which adds the exception's type.
     indirect.insert(0, "task_queue_dead_letters_of")
+    # A member uses `partitioner_join`, which has more options.
+    indirect.insert(0, "partitioner_start")
     assert [name for name in operations if f'"{name}"' not in text] == indirect
 
 

@@ -278,7 +278,7 @@ unsafe impl Extensible for pinfold_app_options_t {}
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
 unsafe impl Extensible for pinfold_election_options_t {}
 
-// Safety: the struct is `repr(C)`, starts with its size, and contains only numbers.
+// Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
 unsafe impl Extensible for pinfold_member_options_t {}
 
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
@@ -466,9 +466,14 @@ impl CElectionOptions {
 pub struct CMemberOptions(*const pinfold_member_options_t);
 
 impl CMemberOptions {
-    /// Copies the options. Returns the default options if the pointer is NULL.
-    pub(crate) fn read(self) -> Result<pinfold_member_options_t, Failure> {
-        Ok(read_options(self.0)?.unwrap_or_default())
+    /// Copies the options and the data that they point to. Returns the default options if the
+    /// pointer is NULL.
+    pub(crate) fn read(
+        self,
+        limit: SizeLimit,
+    ) -> Result<(pinfold_member_options_t, Bytes), Failure> {
+        let options = read_options(self.0)?.unwrap_or_default();
+        Ok((options, CBytes(options.data).copied(options.data_length, "options.data", limit)?))
     }
 }
 

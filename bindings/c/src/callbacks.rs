@@ -5,7 +5,9 @@ use std::ffi::c_void;
 use std::ptr::{null, without_provenance};
 use std::sync::Arc;
 
-use pinfold_glue::{AttemptDetails, Error, ForkWarning, RecipeEvent, Value, WatchEvent, WatcherId};
+use pinfold_glue::{
+    AttemptDetails, Error, Field, ForkWarning, RecipeEvent, Record, Value, WatchEvent, WatcherId,
+};
 use rustc_hash::FxHashMap;
 
 use crate::argconv::UserData;
@@ -13,9 +15,9 @@ use crate::exceptions::{Word, word};
 use crate::failure::{CLOSED, Failure, OK, SESSION_EXPIRED, c_string};
 use crate::kinds::{
     pinfold_children_fn, pinfold_client_t, pinfold_data_fn, pinfold_destroy_fn, pinfold_error_fn,
-    pinfold_listener_t, pinfold_recipe_event_t, pinfold_recipe_fn, pinfold_reply_fn,
-    pinfold_reply_t, pinfold_stat_t, pinfold_state_fn, pinfold_watch_event_t, pinfold_watch_fn,
-    pinfold_watcher_t,
+    pinfold_listener_t, pinfold_owner_t, pinfold_owners_fn, pinfold_recipe_event_t,
+    pinfold_recipe_fn, pinfold_reply_fn, pinfold_reply_t, pinfold_stat_t, pinfold_state_fn,
+    pinfold_watch_event_t, pinfold_watch_fn, pinfold_watcher_t,
 };
 use crate::latch::{Latch, Opener};
 
@@ -89,11 +91,17 @@ enum RecipeCallback {
     States(StateCallback, pinfold_error_fn),
 }
 
-/// The callback of `pinfold_watch_data` or `pinfold_watch_children`.
+/// The callback of `pinfold_watch_data`, `pinfold_watch_children` or `pinfold_watch_owners`.
 #[derive(Clone, Copy)]
 pub(crate) enum StateCallback {
     Data(pinfold_data_fn),
     Children(pinfold_children_fn),
+    Owners(pinfold_owners_fn),
+}
+
+/// Returns a pointer to `data`. An empty slice has a dangling pointer, which C must not receive.
+fn first_byte(data: &[u8]) -> *const u8 {
+    if data.is_empty() { c"".as_ptr().cast() } else { data.as_ptr() }
 }
 
 impl Listener {
@@ -116,6 +124,7 @@ impl Listener {
             RecipeCallback::Events(function) => function? as Word,
             RecipeCallback::States(StateCallback::Data(function), _) => function? as Word,
             RecipeCallback::States(StateCallback::Children(function), _) => function? as Word,
+            RecipeCallback::States(StateCallback::Owners(function), _) => function? as Word,
         })
     }
 
@@ -126,9 +135,7 @@ impl Listener {
             Value::Data { data, stat } => {
                 let data = data.unwrap_or_default();
                 let stat = pinfold_stat_t::from(&stat);
-                // An empty slice has a dangling pointer, which C must not receive.
-                let first =
-                    if data.is_empty() { c"".as_ptr().cast() } else { data.as_ptr().cast() };
+                let first = first_byte(&data).cast();
                 let length = without_provenance(data.len());
                 self.user_data.call(callback, [first, length, (&raw const stat).cast()])
             }
@@ -138,8 +145,40 @@ impl Listener {
                 let count = without_provenance(names.len());
                 self.user_data.call(callback, [pointers.as_ptr().cast(), count, null()])
             }
+            Value::Records(records) => self.call_with_owners(callback, &records),
             _ => self.user_data.call(callback, [null(); 3]),
         }
+    }
+
+    /// Delivers the records that `cache_watch_owners` describes.
+    fn call_with_owners(&self, callback: Word, records: &[Record]) -> Result<(), Failure> {
+        // These two own the strings that `owners` points to.
+        let mut items = Vec::with_capacity(records.len());
+        let mut members = FxHashMap::default();
+        let mut owners = Vec::with_capacity(records.len());
+        for record in records {
+            let [(_, Field::Text(item)), (_, Field::Text(id)), (_, data), (_, Field::Long(token))] =
+                record.fields()
+            else {
+                unreachable!("an owner has an item, an ID, data and a token")
+            };
+            if let Field::Bytes(data) = data {
+                members.insert(id, (c_string(id), data));
+            }
+            let (id, data) = &members[id];
+            items.push(c_string(item));
+            owners.push(pinfold_owner_t {
+                size: size_of::<pinfold_owner_t>(),
+                item: items[owners.len()].as_ptr(),
+                id: id.as_ptr(),
+                data: first_byte(data),
+                data_length: data.len(),
+                token: *token,
+            });
+        }
+        let pointers = Vec::from_iter(owners.iter().map(std::ptr::from_ref));
+        let count = without_provenance(owners.len());
+        self.user_data.call(callback, [pointers.as_ptr().cast(), count, null()])
     }
 
     /// Reports the error that has ended a watch of states.

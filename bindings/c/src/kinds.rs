@@ -462,6 +462,11 @@ pub struct pinfold_member_options_t {
     /// Nonzero if SIGTERM and SIGINT act like `pinfold_partitioner_stop`. The signals are handled
     /// as for `stop_on_signals` in `pinfold_election_options_t`.
     pub stop_on_signals: i32,
+    /// The data that this member publishes, such as its address, or NULL. `pinfold_watch_owners`
+    /// reports it with each of the member's items.
+    pub data: *const c_void,
+    /// The length of `data`, in bytes.
+    pub data_length: usize,
 }
 
 /// Receives the state of a znode. `data` and `stat` are NULL while the znode does not exist, and
@@ -480,12 +485,35 @@ pub type pinfold_data_fn = Option<
 pub type pinfold_children_fn =
     Option<extern "C" fn(user_data: *mut c_void, names: *const *const c_char, count: usize)>;
 
+/// The member that owns one item of a partitioner. Future versions only add fields at the end.
+#[repr(C)]
+pub struct pinfold_owner_t {
+    /// The size of this struct in the library, in bytes.
+    pub size: usize,
+    /// The name of the item.
+    pub item: *const c_char,
+    /// The ID of the member.
+    pub id: *const c_char,
+    /// The data that the member has published. It is never NULL, and is not NUL-terminated.
+    pub data: *const u8,
+    /// The length of `data`, in bytes.
+    pub data_length: usize,
+    /// The fencing token of the member's hold on the item.
+    pub token: i64,
+}
+
+/// Receives the owners of a partitioner's items, sorted by item as with `strcmp`. An item without
+/// an owner is left out. The owners and their fields are valid only until the callback returns.
+pub type pinfold_owners_fn = Option<
+    extern "C" fn(user_data: *mut c_void, owners: *const *const pinfold_owner_t, count: usize),
+>;
+
 /// Receives the error that has ended a watch. `message` is valid only until the callback returns.
 pub type pinfold_error_fn =
     Option<extern "C" fn(user_data: *mut c_void, status: pinfold_status_t, message: *const c_char)>;
 
-/// Options for `pinfold_watch_data` and `pinfold_watch_children`. Set `size`, and zero the fields
-/// that you do not need. Future versions only add fields at the end.
+/// Options for `pinfold_watch_data`, `pinfold_watch_children` and `pinfold_watch_owners`. Set
+/// `size`, and zero the fields that you do not need. Future versions only add fields at the end.
 #[repr(C)]
 #[derive(Clone, Copy, Default)]
 pub struct pinfold_watch_options_t {
@@ -517,6 +545,7 @@ mod tests {
         assert_eq!(std::mem::offset_of!(pinfold_client_options_t, on_state), 64);
         assert_eq!(std::mem::offset_of!(pinfold_client_options_t, renew_session), 152);
         assert_eq!(std::mem::offset_of!(pinfold_client_options_t, unread_event_limit), 180);
+        assert_eq!(std::mem::offset_of!(pinfold_member_options_t, data), 24);
         assert_eq!(std::mem::offset_of!(pinfold_server_options_t, size), 0);
         assert_eq!(std::mem::offset_of!(pinfold_watch_event_t, size), 0);
         assert_eq!(std::mem::offset_of!(pinfold_recipe_event_t, size), 0);

@@ -8,7 +8,7 @@ use std::thread::{self, Scope, ScopedJoinHandle};
 use pinfold_glue::app::STOP_CHECK_INTERVAL;
 use pinfold_glue::{self as glue, Field, Op, Record, Value};
 
-use crate::argconv::{CMemberOptions, CText, CTexts, UserData};
+use crate::argconv::{CMemberOptions, CText, CTexts, SizeLimit, UserData};
 use crate::dispatch::{Client, flush_batches};
 use crate::failure::{Failure, SYSTEM_ERROR, WOULD_DEADLOCK, c_string, catch_panic, guard};
 use crate::kinds::{pinfold_client_t, pinfold_partition_fn, pinfold_status_t, pinfold_term_t};
@@ -62,7 +62,7 @@ pub extern "C" fn pinfold_partitioner_run(
         let client = registry::get::<Client>(client)?;
         let path = path.required("path")?;
         let work = work.ok_or_else(|| Failure::argument("work is NULL".into()))?;
-        let options = options.read()?;
+        let (options, data) = options.read(SizeLimit::recipe(client.glue.max_request_bytes()))?;
         let for_run = true;
         let arguments = vec![
             path.as_str().into(),
@@ -71,6 +71,7 @@ pub extern "C" fn pinfold_partitioner_run(
             options.capacity.max(1).into(),
             (options.even != 0).into(),
             for_run.into(),
+            data.into(),
         ];
         let joining = Op::recipe("partitioner_join", arguments)?;
         if client.is_in_callback() {

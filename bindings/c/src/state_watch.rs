@@ -1,4 +1,4 @@
-//! Watches that pass the current data or children of a znode to a callback.
+//! Watches that pass a znode's data or children, or a partitioner's owners, to a callback.
 
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
@@ -10,7 +10,9 @@ use crate::argconv::{CText, CWatchOptions, UserData};
 use crate::callbacks::{Armed, Listener, StateCallback};
 use crate::dispatch::{Client, call, timeout};
 use crate::failure::{Failure, WOULD_DEADLOCK, guard};
-use crate::kinds::{pinfold_children_fn, pinfold_client_t, pinfold_data_fn, pinfold_status_t};
+use crate::kinds::{
+    pinfold_children_fn, pinfold_client_t, pinfold_data_fn, pinfold_owners_fn, pinfold_status_t,
+};
 use crate::latch::Latch;
 use crate::registry;
 
@@ -53,6 +55,25 @@ pub extern "C" fn pinfold_watch_children(
     guard(|| start(client, path, StateCallback::Children(callback), user_data, options, watch))
 }
 
+/// Calls `callback` with the owners of the items of the partitioner at `path`, and again after
+/// every change. The watch creates nothing, so there are no owners while the partitioner does not
+/// exist. It otherwise behaves like `pinfold_watch_data`.
+///
+/// The list is a hint. An owner appears before its work has started, and stays for a session
+/// timeout after a crash. It must therefore check `pinfold_client_holds` before it answers a
+/// request.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_watch_owners(
+    client: *mut pinfold_client_t,
+    path: CText,
+    callback: pinfold_owners_fn,
+    user_data: *mut c_void,
+    options: CWatchOptions,
+    watch: Option<&mut MaybeUninit<u64>>,
+) -> pinfold_status_t {
+    guard(|| start(client, path, StateCallback::Owners(callback), user_data, options, watch))
+}
+
 fn start(
     client: *mut pinfold_client_t,
     path: CText,
@@ -67,6 +88,7 @@ fn start(
     let name = match callback {
         StateCallback::Data(_) => "cache_watch_data",
         StateCallback::Children(_) => "cache_watch_children",
+        StateCallback::Owners(_) => "cache_watch_owners",
     };
     let client = registry::get::<Client>(client)?;
     if options.wait != 0 && !client.can_await_callbacks() {
@@ -89,9 +111,9 @@ fn start(
     Ok(())
 }
 
-/// Stops a watch from `pinfold_watch_data` or `pinfold_watch_children`, without contacting a
-/// server. No further state is delivered. The watch's own callback may call this function. Any
-/// other thread waits as described under "Removal" at the top of this header.
+/// Stops a watch from `pinfold_watch_data`, `pinfold_watch_children` or `pinfold_watch_owners`,
+/// without contacting a server. No further state is delivered. The watch's own callback may call
+/// this function. Any other thread waits as described under "Removal" at the top of this header.
 ///
 /// Errors: `PINFOLD_ERR_INVALID_HANDLE` if the watch has already ended.
 #[unsafe(no_mangle)]

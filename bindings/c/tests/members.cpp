@@ -21,6 +21,7 @@ void call_member_templates(const Client& client) {
     (void)client.worker("/a", "id", Ignore());
     (void)client.watch_data("/a", Ignore(), Ignore());
     (void)client.watch_children("/a", Ignore());
+    (void)client.watch_owners("/a", Ignore());
     (void)client.election("/a").run(Ignore());
     (void)client.election("/a").run([](const auto&) { return pinfold::Result<void>(); });
     (void)client.set("/a", std::vector<char>());

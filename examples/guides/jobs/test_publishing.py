@@ -24,8 +24,7 @@ def worker(request: pytest.FixtureRequest) -> Iterator[None]:
 @pytest.mark.usefixtures("worker")
 def test_time_limit_ends_the_wait_and_the_next_job_gets_the_lock() -> None:
     with pinfold.Client.from_env() as client, closing(pinfold.App("/reports")) as app:
-        pinfold.ensure_path(client, "/report")
-        client.set("/report", b"")
+        pinfold.put_data(client, "/report", b"")
         publish, lock = app.remote("publish"), pinfold.Lock(client, "/locks/report")
 
         with lock.hold(timeout=TIMEOUT):

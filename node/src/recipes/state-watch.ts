@@ -19,7 +19,7 @@ export interface ListenerOptions {
   readonly onError?: ((error: PinfoldError) => unknown) | undefined;
 }
 
-/** Options of `watchData` and `watchChildren`. */
+/** Options of `watchData`, `watchChildren` and `watchOwners`. */
 export interface StateWatchOptions extends ListenerOptions {
   /** Cancels the first read, so that the call rejects with CANCELLED. It has no effect later. */
   readonly signal?: AbortSignal | undefined;
@@ -180,7 +180,8 @@ export async function watchChildren(
   );
 }
 
-async function watchState(
+/** @internal Starts a watch with `operation`, and passes each of its states to `listener`. */
+export async function watchState(
   client: Client,
   operation: string,
   path: string,

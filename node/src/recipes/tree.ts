@@ -1,3 +1,4 @@
+import type { DataLike } from "../argument";
 import * as argument from "../argument";
 import type { Client } from "../client";
 import { Inbox, SIGNAL } from "../inbox";
@@ -11,6 +12,23 @@ import type { WaitOptions } from "./hold";
 export function ensurePath(client: Client, path: string, options?: WaitOptions): Promise<void> {
   const args = (): unknown[] => [argument.text("path", path)];
   return Inbox.of(client).recipe("tree_ensure", args, record.done, options, SIGNAL);
+}
+
+/**
+ * Sets the data of a znode, or creates it with that data and any missing parents. A new znode is
+ * persistent, and no watcher sees it empty.
+ *
+ * A client's overlapping calls for one path take effect in order. Like `client.set`, the call does
+ * not repeat a write whose reply was lost.
+ */
+export function putData(
+  client: Client,
+  path: string,
+  data: DataLike,
+  options?: WaitOptions,
+): Promise<void> {
+  const args = (): unknown[] => [argument.text("path", path), argument.bytes("data", data)];
+  return Inbox.of(client).recipe("tree_put", args, record.done, options, SIGNAL);
 }
 
 /** Deletes a znode and all of its descendants. Does nothing if the znode does not exist. */

@@ -17,6 +17,7 @@ import {
   Worker,
   watchChildren,
   watchData,
+  watchOwners,
 } from "pinfold";
 import { withServer } from "pinfold/testing";
 
@@ -116,6 +117,7 @@ export async function leadAndWatch(client: Client): Promise<bigint | undefined> 
   await watchChildren(client, "/a", async (names) => names.join(), {
     onError: () => watch.close(),
   });
+  await watchOwners(client, "/a", (owners) => owners.get("x")?.data.toString(), { wait: true });
   await client.addWatch("/a", ({ kind }) => kind);
   await TreeCache.start(client, "/a", ({ path }) => path);
   for await (const change of await TreeCache.start(client, "/a")) {

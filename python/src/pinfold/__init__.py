@@ -63,6 +63,7 @@ from .recipes import Master as Master
 from .recipes import Members as Members
 from .recipes import Membership as Membership
 from .recipes import Observer as Observer
+from .recipes import Owner as Owner
 from .recipes import Partitioner as Partitioner
 from .recipes import PersistentNode as PersistentNode
 from .recipes import PriorityQueue as PriorityQueue
@@ -82,11 +83,13 @@ from .recipes import delete_tree as delete_tree
 from .recipes import ensure_path as ensure_path
 from .recipes import partitioner as partitioner
 from .recipes import persistent_node as persistent_node
+from .recipes import put_data as put_data
 from .recipes import submit as submit
 from .recipes import to_json as to_json
 from .recipes import tree_cache as tree_cache
 from .recipes import watch_children as watch_children
 from .recipes import watch_data as watch_data
+from .recipes import watch_owners as watch_owners
 from .server import Server as Server
 
 __version__: str = _native.VERSION

@@ -65,6 +65,33 @@ void item_is_claimed_again_until_a_signal(pinfold::Server& server, pinfold::Clie
     EXPECT(calls == 3 && client.get("/status").data == "3");
 }
 
+void watch_reports_the_owner_and_its_data(pinfold::Client& client, pinfold::Client& router) {
+    std::atomic<int> listed{-1};
+    std::atomic<std::int64_t> token{0};
+    pinfold::MemberOptions options;
+    options.data = std::string("host\0port", 9);
+    const auto route = [&](const std::map<std::string, pinfold::Owner>& owners) {
+        for (const auto& [item, owner] : owners) {
+            EXPECT(item == "a" && owner.id == "one" && owner.data == options.data);
+            token = owner.token;
+        }
+        listed = static_cast<int>(owners.size());
+    };
+    const auto watch = router.watch_owners("/routed", route, {}, true);
+    EXPECT(listed == 0);
+
+    const auto work = [&](const std::string&, const Term& term) {
+        wait_until(listed, 1);
+        EXPECT(token == term.token);
+        client.tree("/settings/routed").put("yes");
+        client.partitions("/routed").stop();
+    };
+    client.partitions("/routed").run("one", {"a"}, work, options);
+    wait_until(listed, 0);
+    watch.close();
+    EXPECT(client.get("/settings/routed").data == "yes");
+}
+
 // Runs two items. The work of "b" calls `first`, and that of "a" calls `second` after the stop.
 template <class First, class Second>
 void fail_in_turn(pinfold::Client& client, First first, Second second) {
@@ -162,6 +189,7 @@ int main() {
 
     revoked_work_writes_while_callbacks_are_blocked(client, rival);
     item_is_claimed_again_until_a_signal(server, client);
+    watch_reports_the_owner_and_its_data(client, rival);
     first_failure_is_thrown(client);
     returned_error_keeps_its_message(client);
     earlier_stop_or_bad_input_joins_nothing(client);

@@ -83,9 +83,11 @@ impl Recipes {
     ) -> Result<Value, Error> {
         let (path, id) = (call.text("path")?, call.text("id")?);
         let builder = Partitioner::builder(&self.session, &path, &id, call.strings("items")?);
-        let builder = builder.capacity(call.u32("capacity")?);
+        let mut builder = builder.capacity(call.u32("capacity")?);
         let has_options = verb == "join";
-        let builder = builder.even(has_options && call.boolean("even")?);
+        if has_options {
+            builder = builder.even(call.boolean("even")?).data(call.bytes("data")?);
+        }
         let partitioner = if has_options && call.boolean("for_run")? {
             join_for_run(builder).await?
         } else {

@@ -1,6 +1,6 @@
 //! Operations that create, delete or copy whole subtrees.
 
-use pinfold_recipes::{copy_tree, delete_tree, ensure_path};
+use pinfold_recipes::{copy_tree, delete_tree, ensure_path, put_data};
 
 use super::{Recipes, not_implemented};
 use crate::argument::RecipeCall;
@@ -11,6 +11,7 @@ impl Recipes {
         let path = call.text("path")?;
         match verb {
             "ensure" => ensure_path(&self.session, &path).await?,
+            "put" => put_data(&self.session, &path, call.bytes("data")?).await?,
             "delete" => delete_tree(&self.session, &path).await?,
             "copy" => copy_tree(&self.session, &path, &call.text("to")?).await?,
             _ => return Err(not_implemented(&call)),

@@ -1,15 +1,17 @@
-//! Creates, deletes and copies whole subtrees. Deletes and copies use a single multi if the subtree
-//! is small enough.
+//! Creates a znode with its parents, and deletes and copies whole subtrees. Deletes and copies use
+//! a single multi if the subtree is small enough.
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::{NoAuth, NoNode, NotEmpty};
+use pinfold_client::ErrorCode::{NoAuth, NoNode, NodeExists, NotEmpty};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome, Stat};
 
 use crate::base::bulk::{ReplySize, read_all, split_into_batches};
+use crate::base::payload::check_payload;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{after_partial_write, invalid_argument};
-use crate::base::znode::{create_path, none_if_missing, parent};
+use crate::base::turns::in_turn;
+use crate::base::znode::{create_path, create_with_parents, none_if_missing, parent};
 use crate::data::sequence::{advance_sequences, next_sequence};
 
 /// The maximum number of znodes in one multi.
@@ -26,6 +28,40 @@ const MAX_RETRIES: u32 = 20;
 pub async fn ensure_path(client: &Client, path: &str) -> Result<(), Error> {
     let client = &client.living();
     retry_on_disconnect(client, || create_path(client, path)).await
+}
+
+/// Sets the data of the znode at `path`, whatever its version. A missing znode is created as a
+/// persistent znode that has the data from the start, so no watcher sees it empty. Missing
+/// ancestors are created empty.
+///
+/// A client's overlapping calls for one path take effect in the order in which they are first
+/// polled.
+///
+/// # Errors
+/// Returns `INVALID_ARGUMENT` if `path` is invalid or `data` exceeds [`crate::max_payload`]. Also
+/// fails if the server rejects a request, the session ends or the connection drops. Like
+/// [`Client::set`], the call does not repeat a write whose reply was lost, because that could undo
+/// another client's later write.
+pub async fn put_data(client: &Client, path: &str, data: impl Into<Bytes>) -> Result<(), Error> {
+    let data = data.into();
+    pinfold_client::path::validate(path)
+        .map_err(|error| invalid_argument(format!("cannot write to {path:?}: {error}")))?;
+    check_payload(client, "the data", &data)?;
+    let client = client.living();
+    in_turn(&client, path.to_owned(), set_or_create(client.clone(), path.to_owned(), data)).await
+}
+
+async fn set_or_create(client: Client, path: String, data: Bytes) -> Result<(), Error> {
+    loop {
+        if none_if_missing(client.set(&path, data.clone(), -1).await)?.is_some() {
+            return Ok(());
+        }
+        match create_with_parents(&client, &path, &data, CreateMode::Persistent).await {
+            // Another client has created the znode since our attempt to set it.
+            Err(error) if error.is(NodeExists) => {}
+            created => return created.map(drop),
+        }
+    }
 }
 
 /// Deletes a znode and all of its descendants, children first. Does nothing if the znode does not

@@ -19,7 +19,7 @@ use crate::base::session::{invalid_argument, log_stopped};
 use crate::base::znode::poll_stat;
 use crate::data::cache::CachedNode;
 
-const MAX_RETRY_DELAY: Duration = Duration::from_millis(400);
+pub(super) const MAX_RETRY_DELAY: Duration = Duration::from_millis(400);
 /// How often a view checks whether the calls that its callback has left behind are answered.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -78,8 +78,7 @@ impl<T> View<T> {
         part: Part,
         convert: fn(Option<Content>) -> T,
     ) -> Result<View<T>, Error> {
-        pinfold_client::path::validate(path)
-            .map_err(|error| invalid_argument(format!("cannot watch {path:?}: {error}")))?;
+        check_watched_path(path)?;
         let session = client.living();
         let mut view = View {
             client: session.clone(),
@@ -174,10 +173,19 @@ impl<T> View<T> {
     }
 }
 
+/// Returns `INVALID_ARGUMENT` if `path` is not a valid znode path.
+pub(super) fn check_watched_path(path: &str) -> Result<(), Error> {
+    pinfold_client::path::validate(path)
+        .map_err(|error| invalid_argument(format!("cannot watch {path:?}: {error}")))
+}
+
 /// Completes if the connection was lost during the callback that has just returned, or is lost
 /// before the server has answered its calls. A callback can leave calls behind that are
 /// asynchronous, or that have timed out on a silent connection.
-async fn wait_for_spoiled_callback(client: &Client, states: &mut watch::Receiver<SessionState>) {
+pub(super) async fn wait_for_spoiled_callback(
+    client: &Client,
+    states: &mut watch::Receiver<SessionState>,
+) {
     // A binding sends the calls of a callback in a batch, shortly after it has returned.
     let sent_by = (Instant::now() + SETTLE_INTERVAL).into_std();
     let answered = async {

@@ -1,12 +1,16 @@
-//! Watches that pass the current state of a znode to a callback.
+//! Watches that pass the current state of a znode or a partitioner to a callback.
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 
+use futures::stream::{Stream, StreamExt, unfold};
 use pinfold_client::{Client, Error, ErrorKind};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::data::cache::CachedNode;
+use crate::data::partitioner::owners::{Owner, OwnersView};
 use crate::data::view::View;
 
 /// Calls `callback` with the znode at `path`, and again after every change of its data. The
@@ -24,7 +28,7 @@ pub async fn watch_data(
     path: &str,
     callback: impl FnMut(Option<CachedNode>) + Send + 'static,
 ) -> Result<WatchHandle, Error> {
-    Ok(WatchHandle::spawn(View::of_data(client, path).await?, path, callback))
+    Ok(WatchHandle::spawn(states_of(View::of_data(client, path).await?), path, callback))
 }
 
 /// Calls `callback` with the sorted names of the children of `path`, and again after every change.
@@ -38,11 +42,35 @@ pub async fn watch_children(
     path: &str,
     callback: impl FnMut(Vec<String>) + Send + 'static,
 ) -> Result<WatchHandle, Error> {
-    Ok(WatchHandle::spawn(View::of_children(client, path).await?, path, callback))
+    Ok(WatchHandle::spawn(states_of(View::of_children(client, path).await?), path, callback))
 }
 
-/// A handle to a watch from [`watch_data`] or [`watch_children`]. Dropping it does not stop the
-/// watch.
+/// Calls `callback` with the [`Owner`] of each owned item of the
+/// [`Partitioner`](crate::Partitioner) at `path`, and again after every change. The watch creates
+/// nothing, so the map is empty while the partitioner does not exist. It otherwise behaves like
+/// [`watch_data`].
+///
+/// The map is a hint. An owner appears before its work has started, and stays for a session timeout
+/// after a crash. It must therefore check its hold before it answers a request.
+///
+/// # Errors
+/// Returns the same errors as [`watch_data`], and `INVALID_ARGUMENT` if `path` is the root.
+pub async fn watch_owners(
+    client: &Client,
+    path: &str,
+    callback: impl FnMut(BTreeMap<String, Owner>) + Send + 'static,
+) -> Result<WatchHandle, Error> {
+    let view = OwnersView::start(client, path).await?;
+    let tables = unfold(view, |mut view| async { Some((view.next().await, view)) });
+    Ok(WatchHandle::spawn(tables, path, callback))
+}
+
+fn states_of<T>(view: View<T>) -> impl Stream<Item = Result<T, Error>> {
+    unfold(view, |mut view| async { Some((view.next().await, view)) })
+}
+
+/// A handle to a watch from [`watch_data`], [`watch_children`] or [`watch_owners`]. Dropping it
+/// does not stop the watch.
 #[derive(Debug)]
 pub struct WatchHandle {
     task: JoinHandle<()>,
@@ -50,22 +78,28 @@ pub struct WatchHandle {
 }
 
 impl WatchHandle {
-    fn spawn<T: Send + Sync + 'static>(
-        mut view: View<T>,
+    /// Passes each of `states` to `callback`, until the first error.
+    fn spawn<T: Send + 'static>(
+        states: impl Stream<Item = Result<T, Error>> + Send + 'static,
         path: &str,
         mut callback: impl FnMut(T) + Send + 'static,
     ) -> WatchHandle {
         let (failed, error) = watch::channel(None);
         let path = path.to_owned();
         let task = tokio::spawn(async move {
-            while let Ok(state) = view.next().await {
+            let mut states = pin!(states);
+            let error = loop {
+                let state = match states.next().await {
+                    Some(Ok(state)) => state,
+                    ended => break ended.and_then(Result::err),
+                };
                 if catch_unwind(AssertUnwindSafe(|| callback(state))).is_err() {
                     tracing::error!(path, "the callback of a watch panicked; the watch continues");
                 }
                 // A close takes effect here, even if the next state is ready.
                 tokio::task::yield_now().await;
-            }
-            failed.send_replace(view.error().filter(|error| error.kind() != ErrorKind::Closed));
+            };
+            failed.send_replace(error.filter(|error| error.kind() != ErrorKind::Closed));
         });
         WatchHandle { task, error }
     }

@@ -12,7 +12,7 @@ use super::{
 use crate::base::payload::decode;
 use crate::data::group::MemberHead;
 use crate::data::partitioner::division::{digest, divide_by_hash, divide_evenly};
-use crate::data::partitioner::{CLAIMS, MEMBERS};
+use crate::data::partitioner::{CLAIMS, MEMBERS, claim_owner};
 use crate::lock::claim::FENCE_SEPARATOR;
 
 /// A child of a group's znode.
@@ -140,10 +140,9 @@ async fn read_claims(source: &impl ZnodeSource, parent: &str) -> Result<Option<V
     for (name, read) in names.into_iter().zip(source.read(&paths).await?) {
         let Some((data, stat)) = read? else { continue };
         has_ephemeral |= stat.is_ephemeral();
-        let owner = data.split(|byte| *byte == b'\n').next().unwrap_or_default();
         items.push(Item {
             name: name.clone(),
-            owner: String::from_utf8_lossy(owner).into_owned(),
+            owner: claim_owner(&data),
             target: None,
             token: stat.czxid,
             claimed_ms: stat.ctime,

@@ -20,6 +20,7 @@ mod data {
     mod cache;
     mod counter;
     mod group;
+    mod owners;
     mod partition_ownership;
     mod partition_run;
     mod partitioner;

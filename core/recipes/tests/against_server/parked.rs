@@ -16,6 +16,7 @@ use pinfold_recipes::internal::{CallReceipts, JobBatch};
 use pinfold_recipes::{
     Barrier, Counter, FunctionLimit, Group, LockingQueue, MAX_PAYLOAD, PriorityQueue, PurgeOptions,
     Queue, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue, Timing, delete_tree,
+    put_data,
 };
 use tokio::time::timeout;
 
@@ -187,6 +188,10 @@ const CASES: &[(&str, Case)] = cases! {
         let queue = scene.locking_queue();
         queue.put("a").await?;
         scene.park(queue.consume().await?.complete(), queue.put("b")).await
+    }
+    "put_data" => |scene| {
+        let put = |data: &'static str| put_data(&scene.client, &scene.root, data);
+        scene.park(put("a"), put("b")).await
     }
     "Membership::update" => |scene| {
         let member = Group::new(scene.client.clone(), &scene.root).join("a", "".into(), 1).await?;

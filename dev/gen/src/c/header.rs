@@ -241,7 +241,7 @@ const PREAMBLE: &str = "\
  * - Locks: pinfold_lock_acquire, pinfold_client_holds, pinfold_hold_release.
  * - Elections: pinfold_election_run, pinfold_client_holds, pinfold_hold_write.
  * - Partitions: pinfold_partitioner_run, pinfold_client_holds, pinfold_hold_write.
- * - Watches: pinfold_watch_data, pinfold_watch_children.
+ * - Watches: pinfold_watch_data, pinfold_watch_children, pinfold_watch_owners.
  *
 @CONTENTS@
  * The following rules apply to every function unless its documentation states otherwise.

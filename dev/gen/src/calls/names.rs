@@ -58,6 +58,7 @@ const EXCEPTIONS: &[(&str, &[&str], &[&str])] = &[
     ("tree_copy", &["copy_tree"], &["copyTree"]),
     ("tree_delete", &["delete_tree"], &["deleteTree"]),
     ("tree_ensure", &["ensure_path"], &["ensurePath"]),
+    ("tree_put", &["put_data"], &["putData"]),
 ];
 
 /// The operations that Python and Node call on behalf of an iterator, a handler or an App.

@@ -15,6 +15,7 @@ from .group import Group, Members, Membership
 from .held import Held, Hold, Scope
 from .lock import Lock, ReadWriteLock, Semaphore
 from .locking_queue import Consumption, LockingQueue
+from .owners import Owner, owners_argument
 from .partitioner import Partitioner, start_partitioner
 from .persistent_node import PersistentNode, start_persistent_node
 from .queue import PriorityQueue, Queue
@@ -28,7 +29,7 @@ from .tasks.queue import TaskQueue, submit
 from .tasks.results import Results
 from .tasks.schedule import Schedules
 from .tasks.worker import Assignment, Worker
-from .tree import copy_tree, delete_tree, ensure_path
+from .tree import copy_tree, delete_tree, ensure_path, put_data
 
 __all__ = [
     "Assignment",
@@ -51,6 +52,7 @@ __all__ = [
     "Members",
     "Membership",
     "Observer",
+    "Owner",
     "Partitioner",
     "PersistentNode",
     "PriorityQueue",
@@ -75,6 +77,8 @@ __all__ = [
     "ended_error",
     "ensure_path",
     "one_of",
+    "owners_argument",
+    "put_data",
     "start_cache",
     "start_partitioner",
     "start_persistent_node",

@@ -128,10 +128,16 @@ def follow(
     timeout: float | None = None,
     callback: Callable[..., object] | None = None,
     on_error: OnError = None,
+    convert: Callable[[Any], tuple[Any, ...]] | None = None,
 ) -> Any:
-    """Submits an operation that starts a recipe, and returns an iterator over its events."""
+    """Submits an operation that starts a recipe, and returns an iterator over its events.
+
+    ``convert`` replaces the :attr:`Pulled._arguments` of ``kind``.
+    """
     own_client(kind, client)
     startup = _StreamStartup(client, kind, Op.recipe(operation, path, *arguments), timeout)
+    if convert is not None:
+        startup.stream._arguments = convert
     if callback is not None:
         subject = f"the {kind._called} of {path}"
         startup.stream._listener = Listener(client, subject, callback, on_error)

@@ -120,11 +120,12 @@ def start_partitioner(
     items: Iterable[str],
     capacity: int,
     timeout: float | None,
-    even: bool = False,
+    even: bool,
+    data: bytes,
 ) -> Any:
     """Begins to take part."""
     if not isinstance(even, bool):
         raise TypeError(f"even must be a bool, not {type(even).__name__}")
-    member = (path, id, list(items), capacity)
-    call = ("partitioner_join", *member, even) if even else ("partitioner_start", *member)
-    return follow(client, kind, *call, timeout=timeout)
+    for_run = False
+    member = (id, list(items), capacity, even, for_run, data)
+    return follow(client, kind, "partitioner_join", path, *member, timeout=timeout)

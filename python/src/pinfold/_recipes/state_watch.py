@@ -1,4 +1,4 @@
-"""Watches that call a function with the current data or children of a znode."""
+"""Watches that call a function with a znode's data or children, or a partitioner's owners."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _started: weakref.WeakSet[StateWatch] = weakref.WeakSet()
 
 
 class StateWatch(Pulled):
-    """A running ``watch_data`` or ``watch_children``."""
+    """A running ``watch_data``, ``watch_children`` or ``watch_owners``."""
 
     _stop_op = "cache_unwatch"
     _given_by = "watch_data(client, path, callback) or watch_children(client, path, callback)"
@@ -75,13 +75,14 @@ def start_watch(
     on_error: OnError,
     timeout: float | None,
     wait: bool,
+    convert: Callable[[Any], tuple[Any, ...]] | None = None,
 ) -> Any:
     """Starts a watch, and returns it once the first state has been read, or delivered."""
     check_function(own_client(kind, client), "callback", callback)
 
     def start() -> Any:
-        call = (operation, path)
-        return follow(client, kind, *call, timeout=timeout, callback=callback, on_error=on_error)
+        call = (client, kind, operation, path)
+        return follow(*call, timeout=timeout, callback=callback, on_error=on_error, convert=convert)
 
     return kind._start_and_wait(client, start) if wait else start()
 

@@ -15,6 +15,16 @@ def ensure_path(client: Any, path: str, timeout: float | None = None) -> Any:
     return client._submit(Op.recipe("tree_ensure", path), timeout=timeout)
 
 
+def put_data(client: Any, path: str, data: bytes, timeout: float | None = None) -> Any:
+    """Sets the data of a znode, or creates it with that data and any missing parents.
+
+    A new znode is persistent, and no watcher sees it empty. A client's overlapping calls for one
+    path take effect in order. Like :meth:`Client.set`, the call does not repeat a write whose reply
+    was lost.
+    """
+    return client._submit(Op.recipe("tree_put", path, data), timeout=timeout)
+
+
 def delete_tree(client: Any, path: str, timeout: float | None = None) -> Any:
     """Deletes a znode and all of its descendants. Does nothing if the znode does not exist."""
     return client._submit(Op.recipe("tree_delete", path), timeout=timeout)

@@ -22,6 +22,7 @@ from .recipes import (
     Members,
     Membership,
     Observer,
+    Owner,
     Partitioner,
     PersistentNode,
     PriorityQueue,
@@ -41,11 +42,13 @@ from .recipes import (
     ensure_path,
     partitioner,
     persistent_node,
+    put_data,
     submit,
     to_json,
     tree_cache,
     watch_children,
     watch_data,
+    watch_owners,
 )
 from .server import Server
 
@@ -70,6 +73,7 @@ __all__ = [
     "Members",
     "Membership",
     "Observer",
+    "Owner",
     "Partitioner",
     "PersistentNode",
     "PriorityQueue",
@@ -92,9 +96,11 @@ __all__ = [
     "ensure_path",
     "partitioner",
     "persistent_node",
+    "put_data",
     "submit",
     "to_json",
     "tree_cache",
     "watch_children",
     "watch_data",
+    "watch_owners",
 ]

@@ -44,9 +44,19 @@ static CACHE: &[Operation] = &[
         ordering: Ordering::Plain,
     },
     Operation {
+        name: "cache_watch_owners",
+        doc: "Starts following the owners of a partitioner's items, and waits until they are read. \
+              A state has a record for each owned item, with `item`, `id`, `data` and `token`. \
+              `data` is null if an earlier record has the same `id`, so that it is copied once.",
+        args: &[PATH],
+        result: "recipe",
+        errors: &["INVALID_ARGUMENT", "NO_AUTH"],
+        ordering: Ordering::Plain,
+    },
+    Operation {
         name: "cache_next_state",
-        doc: "Waits for a new state of a watch, and returns it like `cache_get` or \
-              `cache_children`. If the watch cannot continue, it ends, and the call fails.",
+        doc: "Waits for a new state of a watch. Data and children are returned as by `cache_get` \
+              and `cache_children`. If the watch cannot continue, it ends, and the call fails.",
         args: &[RECIPE],
         result: "nullable_data",
         errors: &["INVALID_HANDLE", "NO_AUTH"],
@@ -54,7 +64,7 @@ static CACHE: &[Operation] = &[
     },
     Operation {
         name: "cache_unwatch",
-        doc: "Stops a watch of data or children.",
+        doc: "Stops a watch of data, children or owners.",
         args: &[RECIPE],
         result: "done",
         errors: &["INVALID_HANDLE"],

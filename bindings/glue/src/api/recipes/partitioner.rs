@@ -31,7 +31,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
               ID, the call waits until that member is gone, even if it belongs to this client. \
               After a session expires, the member rejoins in a new session. Python and Node also \
               accept `even`, which keeps each share within one item of its exact proportion if \
-              every member has it. C, C++ and Kotlin accept `even` only in their run.",
+              every member has it, and `data`, which `watch_owners` reports with each of the \
+              member's items. C and C++ accept both only in their run, as Kotlin does `even`.",
         args: &[PATH, ID, ITEMS, CAPACITY],
         result: "recipe",
         errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
@@ -99,6 +100,7 @@ pub(super) static HOST_OPERATIONS: &[Operation] = &[
                 "Whether the join is part of a run. It then waits through an outage, and continues \
                  after an expiry if the client has `renew_session`.",
             ),
+            opt("data", Kind::Bytes, Default::Empty, "The data that the member publishes."),
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT", "SESSION_EXPIRED", "CLOSED", "CANCELLED"],

@@ -13,6 +13,17 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ordering: Ordering::Plain,
     },
     Operation {
+        name: "tree_put",
+        doc: "Sets the data of a znode, whatever its version. A missing znode is created as a \
+              persistent znode that has the data from the start, so no watcher sees it empty. \
+              Missing parents are created empty. A client's overlapping calls for one path take \
+              effect in order. Like `set`, the call does not repeat a write whose reply was lost.",
+        args: &[PATH, arg("data", Kind::Bytes, "The data to store.")],
+        result: "done",
+        errors: &["INVALID_ARGUMENT", "NO_AUTH", "NO_CHILDREN_FOR_EPHEMERALS"],
+        ordering: Ordering::Switch,
+    },
+    Operation {
         name: "tree_delete",
         doc: "Deletes a znode and all of its descendants. A subtree of up to 1,000 znodes is \
               deleted atomically if its paths fit into one request, and a larger subtree in \

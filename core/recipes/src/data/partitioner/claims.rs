@@ -51,6 +51,8 @@ pub(super) struct PartitionLoop {
     claims: String,
     group: Group,
     division: Division,
+    /// The data that this member publishes at each join.
+    data: Bytes,
     /// The items that the latest member list assigns to this member.
     share: BTreeSet<String>,
     /// Limits the claims in flight, so that they do not delay the client's other calls.
@@ -69,12 +71,13 @@ impl PartitionLoop {
         client: Client,
         path: &str,
         division: Division,
+        data: Bytes,
         owned: Arc<OwnedItems>,
     ) -> Result<(PartitionLoop, Membership), Error> {
         let claims = format!("{path}/{CLAIMS}");
         retry_on_disconnect(&client, || create_path(&client, &claims)).await?;
         let group = Group::new(client.clone(), &format!("{path}/{MEMBERS}"));
-        let membership = join(&group, &division).await?;
+        let membership = join(&group, &division, &data).await?;
 
         // Like the member's task, its list of members must outlive the caller's runtime.
         let members = {
@@ -92,6 +95,7 @@ impl PartitionLoop {
             claims,
             group,
             division,
+            data,
             share: BTreeSet::new(),
             members,
             owned,
@@ -189,7 +193,7 @@ impl PartitionLoop {
                 if let Some(previous) = previous.take() {
                     previous.leave().await?;
                 }
-                let joined = join(&self.group, &self.division).await?;
+                let joined = join(&self.group, &self.division, &self.data).await?;
                 Ok::<_, Error>(Some(joined))
             };
             match joined.await {
@@ -295,8 +299,8 @@ impl PartitionLoop {
     }
 }
 
-async fn join(group: &Group, division: &Division) -> Result<Membership, Error> {
-    group.join_with_head(division.id(), Bytes::new(), division.head().clone()).await
+async fn join(group: &Group, division: &Division, data: &Bytes) -> Result<Membership, Error> {
+    group.join_with_head(division.id(), data.clone(), division.head().clone()).await
 }
 
 /// Claims an item, waiting until the current owner releases it.

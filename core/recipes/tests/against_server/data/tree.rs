@@ -1,9 +1,12 @@
 //! Tests of the subtree operations against a real server.
 
+use futures::future::try_join_all;
 use pinfold_client::{Acl, CreateMode, Outcome, Perms};
-use pinfold_recipes::{advance_sequences, copy_tree, delete_tree, ensure_path};
+use pinfold_recipes::{
+    MAX_PAYLOAD, advance_sequences, copy_tree, delete_tree, ensure_path, put_data,
+};
 
-use crate::fixture::{Fixture, children};
+use crate::fixture::{Fixture, children, connect};
 
 #[tokio::test]
 async fn subtree_is_created_copied_and_deleted() {
@@ -76,4 +79,80 @@ async fn copy_skips_only_the_counter_that_an_acl_protects() {
     let open = Acl::open_unsafe();
     let next = client.create(&format!("{to}/open/"), "", mode, &open).await.unwrap();
     assert_eq!(next.path, format!("{to}/open/0000000007"));
+}
+
+#[tokio::test]
+async fn put_creates_a_znode_with_its_data_and_then_replaces_it() {
+    let fixture = Fixture::start();
+    let path = format!("{}/a/b", fixture.root("put"));
+    let client = fixture.client().await;
+    for (version, value) in [(0, "one"), (1, "two")] {
+        put_data(&client, &path, value).await.unwrap();
+        let (data, stat) = client.get(&path).await.unwrap();
+        assert_eq!((data, stat.version, stat.is_ephemeral()), (value.into(), version, false));
+    }
+}
+
+#[tokio::test]
+async fn overlapping_puts_all_succeed_and_keep_the_order_of_their_client() {
+    let fixture = Fixture::start();
+    let root = fixture.root("put");
+    let clients = [fixture.client().await, fixture.client().await];
+    for round in 0..20 {
+        let path = format!("{root}/{round}/raced");
+        try_join_all(clients.iter().map(|client| put_data(client, &path, "x"))).await.unwrap();
+        clients[0].sync(&path).await.unwrap();
+        assert_eq!(clients[0].get(&path).await.unwrap().1.version, 1);
+    }
+
+    // The first call has to create the parents, and the second starts meanwhile.
+    let client = &clients[0];
+    let path = format!("{root}/new/ordered");
+    let second = async {
+        client.sync("/").await?;
+        put_data(client, &path, "second").await
+    };
+    tokio::try_join!(biased; put_data(client, &path, "first"), second).unwrap();
+    assert_eq!(client.get(&path).await.unwrap().0, "second");
+}
+
+#[tokio::test]
+async fn put_whose_reply_is_lost_is_not_repeated() {
+    const SET_DATA: i32 = 5;
+    let fixture = Fixture::start();
+    let path = fixture.root("put");
+    let relay = fixture.proxy();
+    let client = connect(relay.address()).await;
+    put_data(&client, &path, "one").await.unwrap();
+    relay.cut_after([SET_DATA; 2]);
+    let error = put_data(&client, &path, "two").await.unwrap_err();
+    assert_eq!((error.name(), error.outcome()), ("CONNECTION_LOSS", Outcome::MaybeApplied));
+    assert_eq!(fixture.client().await.get(&path).await.unwrap().1.version, 1);
+}
+
+#[tokio::test]
+async fn put_creates_a_missing_chroot() {
+    let fixture = Fixture::start();
+    for path in ["/", "/a"] {
+        let client = connect(&format!("{}{}/chroot", fixture.hosts, fixture.root("put"))).await;
+        put_data(&client, path, "data").await.unwrap();
+        assert_eq!(client.get(path).await.unwrap().0, "data");
+    }
+}
+
+#[tokio::test]
+async fn put_reports_why_it_cannot_write() {
+    let fixture = Fixture::start();
+    let root = fixture.root("put");
+    let client = fixture.client().await;
+    let refusal = async |path: &str, bytes: usize| {
+        put_data(&client, path, vec![0; bytes]).await.unwrap_err().name().to_owned()
+    };
+    assert_eq!(refusal("relative", 1).await, "INVALID_ARGUMENT");
+    assert_eq!(refusal(&format!("{root}/large"), MAX_PAYLOAD + 1).await, "INVALID_ARGUMENT");
+    assert_eq!(client.exists(&root).await.unwrap(), None);
+
+    client.create(&root, "", CreateMode::Persistent, &Acl::read_unsafe()).await.unwrap();
+    assert_eq!(refusal(&root, 1).await, "NO_AUTH");
+    assert_eq!(refusal(&format!("{root}/child"), 1).await, "NO_AUTH");
 }

@@ -8,6 +8,7 @@ import pinfold.internal.native
 import pinfold.internal.treeCopy
 import pinfold.internal.treeDelete
 import pinfold.internal.treeEnsure
+import pinfold.internal.treePut
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.milliseconds
 
@@ -65,10 +66,36 @@ public class Client private constructor(
     ): Flow<WatchEvent> = Watch.asFlow(session, path, mode)
 
     /**
+     * Returns a cold flow of maps from each owned item of the [Partitioner] at [path] to its
+     * [Owner]. It emits the current map, and a new one after each change. The watch creates
+     * nothing, so the map is empty while the partitioner does not exist.
+     *
+     * The flow can skip states or repeat one, but always reaches the latest, also after an outage
+     * or an expired session. It completes when the client is closed, and throws [NoAuthException]
+     * if the ACL denies a read.
+     *
+     * The map is a hint. An owner appears before its work has started, and stays for a session
+     * timeout after a crash. It must therefore check [Hold.isHeld] before it answers a request.
+     */
+    public fun watchOwners(path: String): Flow<Map<String, Owner>> = session.owners(path)
+
+    /**
      * Creates a znode and any missing parents. Each new znode is empty and persistent. Existing
      * znodes are left unchanged.
      */
     public suspend fun ensurePath(path: String): Unit = session.treeEnsure(path)
+
+    /**
+     * Sets the data of a znode, or creates it with that data and any missing parents. A new znode
+     * is persistent, and no watcher sees it empty.
+     *
+     * A client's overlapping calls for one path take effect in order. Like [set], the call does not
+     * repeat a write whose reply was lost.
+     */
+    public suspend fun putData(
+        path: String,
+        data: ByteArray,
+    ): Unit = session.treePut(path, data)
 
     /** Deletes a znode and all of its descendants. Does nothing if the znode does not exist. */
     public suspend fun deleteTree(path: String): Unit = session.treeDelete(path)

@@ -8,10 +8,11 @@ import pinfold.internal.EventBroadcaster
 import pinfold.internal.PartitionRun
 import pinfold.internal.Session
 import pinfold.internal.each
+import pinfold.internal.joinArguments
+import pinfold.internal.long
 import pinfold.internal.multiResultOf
 import pinfold.internal.partitionerHeld
 import pinfold.internal.partitionerRelease
-import pinfold.internal.partitionerStart
 import pinfold.internal.partitionerWrite
 import pinfold.internal.stop
 import pinfold.internal.value
@@ -160,6 +161,8 @@ public class Partitioner private constructor(
          *   has no effect unless every member has it and lists the same items.
          * @param context The coroutine context for the blocks. On [Dispatchers.IO], they do not
          *   count towards its limit of threads.
+         * @param data What this member publishes, such as its address. [Client.watchOwners] reports
+         *   it with each of the member's items.
          * @throws SessionExpiredException if the session expires and the client does not have
          *   [renewSession][ClientOptions.renewSession].
          * @throws ClaimLostException if another client deletes this member's znode.
@@ -172,8 +175,10 @@ public class Partitioner private constructor(
             capacity: Int = 1,
             even: Boolean = false,
             context: CoroutineContext = Dispatchers.IO,
+            data: ByteArray = ByteArray(0),
             block: suspend CoroutineScope.(item: String, hold: Hold) -> Unit,
-        ): Unit = PartitionRun(client.session, path, context, block).run(id, items, capacity, even)
+        ): Unit =
+            PartitionRun(client.session, path, context, block).run(id, items, capacity, even, data)
 
         /**
          * Joins the group at [path] and starts acquiring this member's share of the items.
@@ -183,6 +188,8 @@ public class Partitioner private constructor(
          *   must pass the same items.
          * @param capacity The amount of work that this member can take, relative to the other
          *   members. A member with capacity 0 receives no items.
+         * @param data What this member publishes, such as its address. [Client.watchOwners] reports
+         *   it with each of the member's items.
          */
         public suspend fun start(
             client: Client,
@@ -190,6 +197,7 @@ public class Partitioner private constructor(
             id: String,
             items: List<String>,
             capacity: Int = 1,
+            data: ByteArray = ByteArray(0),
         ): Partitioner {
             val count = AtomicLong()
             val convert = { event: RecipeEvent ->
@@ -197,7 +205,9 @@ public class Partitioner private constructor(
             }
             val broadcaster = EventBroadcaster(client.session, "partitioner_close", convert)
             val session = client.session
-            val handle = session.partitionerStart(broadcaster, path, id, items, capacity)
+            val arguments =
+                joinArguments(path, id, items, capacity, even = false, forRun = false, data)
+            val handle = session.start(broadcaster, "partitioner_join", *arguments).long
             return Partitioner(session, handle, broadcaster)
         }
     }
