@@ -14,7 +14,7 @@
  * - Locks: pinfold_lock_acquire, pinfold_client_holds, pinfold_hold_release.
  * - Elections: pinfold_election_run, pinfold_client_holds, pinfold_hold_write.
  * - Partitions: pinfold_partitioner_run, pinfold_client_holds, pinfold_hold_write.
- * - Watches: pinfold_watch_data, pinfold_watch_children.
+ * - Watches: pinfold_watch_data, pinfold_watch_children, pinfold_watch_owners.
  *
  * Contents. To jump to a section, search for its number including the brackets.
  *
@@ -703,6 +703,30 @@ typedef void (*pinfold_data_fn)(void *user_data,
  */
 typedef void (*pinfold_children_fn)(void *user_data, const char *const *names, size_t count);
 
+/** The member that owns one item of a partitioner. Future versions only add fields at the end. */
+typedef struct pinfold_owner_t {
+    /** The size of this struct in the library, in bytes. */
+    size_t size;
+    /** The name of the item. */
+    const char *item;
+    /** The ID of the member. */
+    const char *id;
+    /** The data that the member has published. It is never NULL, and is not NUL-terminated. */
+    const uint8_t *data;
+    /** The length of `data`, in bytes. */
+    size_t data_length;
+    /** The fencing token of the member's hold on the item. */
+    int64_t token;
+} pinfold_owner_t;
+
+/**
+ * Receives the owners of a partitioner's items, sorted by item as with `strcmp`. An item without
+ * an owner is left out. The owners and their fields are valid only until the callback returns.
+ */
+typedef void (*pinfold_owners_fn)(void *user_data,
+                                  const pinfold_owner_t *const *owners,
+                                  size_t count);
+
 /**
  * Receives the reply to an asynchronous operation. The library owns the reply, which is valid only
  * until the callback returns.
@@ -1296,6 +1320,13 @@ typedef struct pinfold_member_options_t {
      * as for `stop_on_signals` in `pinfold_election_options_t`.
      */
     int32_t stop_on_signals;
+    /**
+     * The data that this member publishes, such as its address, or NULL. `pinfold_watch_owners`
+     * reports it with each of the member's items.
+     */
+    const void *data;
+    /** The length of `data`, in bytes. */
+    size_t data_length;
 } pinfold_member_options_t;
 
 /**
@@ -1304,8 +1335,8 @@ typedef struct pinfold_member_options_t {
 typedef void (*pinfold_error_fn)(void *user_data, pinfold_status_t status, const char *message);
 
 /**
- * Options for `pinfold_watch_data` and `pinfold_watch_children`. Set `size`, and zero the fields
- * that you do not need. Future versions only add fields at the end.
+ * Options for `pinfold_watch_data`, `pinfold_watch_children` and `pinfold_watch_owners`. Set
+ * `size`, and zero the fields that you do not need. Future versions only add fields at the end.
  */
 typedef struct pinfold_watch_options_t {
     /** The size of this struct in the caller's header, in bytes. */
@@ -1434,6 +1465,29 @@ pinfold_status_t pinfold_app_work(pinfold_app_t *app, uint32_t threads);
  * returns at once. Any thread or handler may call this function, but a signal handler must not.
  */
 pinfold_status_t pinfold_app_stop(pinfold_app_t *app);
+
+/**
+ * Lets the App's worker take the jobs that need `ability`, for as long as a hold lasts. Blocks
+ * until the hold has ended and every handler that needs the ability has returned. Another thread
+ * runs `pinfold_app_work`, which may start after this call.
+ *
+ * - `client`, `hold`: The hold and its client, such as the `client` and `recipe` of a
+ *   `pinfold_term_t`.
+ *
+ * No handler starts after the hold has ended. If a run ends the hold for a move or a stop, running
+ * handlers may continue for the App's `grace_ms`, and can still use `pinfold_hold_write`. They are
+ * then cancelled, and their jobs return to the queue. If the hold is lost or released, they are
+ * cancelled at once. Their jobs use no attempt, but a job with only one attempt fails.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `ability` is empty or reserved, if the worker already
+ * has it, or if it does not fit into the worker's registration. `PINFOLD_ERR_INVALID_STATE` under
+ * `pinfold work --exec`, and if the worker has stopped or stops more than a second before the hold
+ * ends. The error of `pinfold_app_work` if the worker fails. The end of the hold is no error.
+ */
+pinfold_status_t pinfold_app_provide(pinfold_app_t *app,
+                                     const char *ability,
+                                     pinfold_client_t *client,
+                                     uint64_t hold);
 
 /**
  * Submits a job of the task `name`, and blocks until the servers have stored it. A lost reply
@@ -1987,9 +2041,25 @@ pinfold_status_t pinfold_watch_children(pinfold_client_t *client,
                                         uint64_t *watch);
 
 /**
- * Stops a watch from `pinfold_watch_data` or `pinfold_watch_children`, without contacting a
- * server. No further state is delivered. The watch's own callback may call this function. Any
- * other thread waits as described under "Removal" at the top of this header.
+ * Calls `callback` with the owners of the items of the partitioner at `path`, and again after
+ * every change. The watch creates nothing, so there are no owners while the partitioner does not
+ * exist. It otherwise behaves like `pinfold_watch_data`.
+ *
+ * The list is a hint. An owner appears before its work has started, and stays for a session
+ * timeout after a crash. It must therefore check `pinfold_client_holds` before it answers a
+ * request.
+ */
+pinfold_status_t pinfold_watch_owners(pinfold_client_t *client,
+                                      const char *path,
+                                      pinfold_owners_fn callback,
+                                      void *user_data,
+                                      const pinfold_watch_options_t *options,
+                                      uint64_t *watch);
+
+/**
+ * Stops a watch from `pinfold_watch_data`, `pinfold_watch_children` or `pinfold_watch_owners`,
+ * without contacting a server. No further state is delivered. The watch's own callback may call
+ * this function. Any other thread waits as described under "Removal" at the top of this header.
  *
  * Errors: `PINFOLD_ERR_INVALID_HANDLE` if the watch has already ended.
  */
@@ -4903,6 +4973,42 @@ pinfold_status_t pinfold_tree_ensure_async(pinfold_client_t *client,
                                            pinfold_destroy_fn destroy);
 
 /**
+ * Sets the data of a znode, whatever its version. A missing znode is created as a persistent
+ * znode that has the data from the start, so no watcher sees it empty. Missing parents are
+ * created empty. A client's overlapping calls for one path take effect in order. Like `set`, the
+ * call does not repeat a write whose reply was lost.
+ *
+ * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
+ * - `data`: The data to store. NULL with length 0 means empty data.
+ * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
+ * - `reply`: Receives the reply. The reply carries only a status, which `pinfold_reply_status`
+ *   returns.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_NO_AUTH`,
+ * `PINFOLD_ERR_NO_CHILDREN_FOR_EPHEMERALS`.
+ */
+pinfold_status_t pinfold_tree_put(pinfold_client_t *client,
+                                  const char *path,
+                                  const void *data,
+                                  size_t data_length,
+                                  int64_t timeout_ms,
+                                  pinfold_reply_t **reply);
+
+/**
+ * Asynchronous form of `pinfold_tree_put`. Returns immediately and passes the reply to
+ * `callback`. The reply carries only a status, which `pinfold_reply_status` returns. If this
+ * function returns a status other than `PINFOLD_OK`, nothing was submitted and `callback` is not
+ * called. Use `pinfold_client_cancel` to cancel the operation.
+ */
+pinfold_status_t pinfold_tree_put_async(pinfold_client_t *client,
+                                        const char *path,
+                                        const void *data,
+                                        size_t data_length,
+                                        pinfold_reply_fn callback,
+                                        void *user_data,
+                                        pinfold_destroy_fn destroy);
+
+/**
  * Deletes a znode and all of its descendants. A subtree of up to 1,000 znodes is deleted
  * atomically if its paths fit into one request, and a larger subtree in several steps. Does
  * nothing if the znode does not exist. The completed steps remain after a crash or an expiry, and
@@ -5140,7 +5246,8 @@ pinfold_status_t pinfold_persistent_node_close_async(pinfold_client_t *client,
  * release an item or loses an item. If another member has the same ID, the call waits until that
  * member is gone, even if it belongs to this client. After a session expires, the member rejoins
  * in a new session. Python and Node also accept `even`, which keeps each share within one item of
- * its exact proportion if every member has it. C, C++ and Kotlin accept `even` only in their run.
+ * its exact proportion if every member has it, and `data`, which `watch_owners` reports with each
+ * of the member's items. C and C++ accept both only in their run, as Kotlin does `even`.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `id`: The ID of this member, which must be unique within the group.

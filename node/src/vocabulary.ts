@@ -1681,6 +1681,7 @@ export const OPERATIONS: Record<string, readonly string[]> = {
   cache_children: ["recipe", "path"],
   cache_stop: ["recipe"],
   tree_ensure: ["path"],
+  tree_put: ["path", "data"],
   tree_delete: ["path"],
   tree_copy: ["path", "to"],
   persistent_node_start: ["path", "data", "mode"],

@@ -19,14 +19,14 @@ use crate::argconv::{
 };
 use crate::attempt::{self, Handler};
 use crate::callbacks::StateListener;
-use crate::dispatch::{block_on, flush_batches, timeout};
+use crate::dispatch::{Client, block_on, flush_batches, timeout};
 use crate::failure::{Failure, INVALID_STATE, WOULD_DEADLOCK, guard};
 use crate::generated::options::pinfold_client_options_t;
 use crate::job_handle::Job;
 use crate::json::{Json, kind};
 use crate::kinds::{
-    CALLBACKS_THREAD, pinfold_app_t, pinfold_handler_fn, pinfold_job_t, pinfold_json_t,
-    pinfold_status_t,
+    CALLBACKS_THREAD, pinfold_app_t, pinfold_client_t, pinfold_handler_fn, pinfold_job_t,
+    pinfold_json_t, pinfold_status_t,
 };
 use crate::latch::{Latch, Opener};
 use crate::registry::{self, HandleType};
@@ -225,6 +225,37 @@ pub extern "C" fn pinfold_app_stop(app: *mut pinfold_app_t) -> pinfold_status_t 
     guard(|| {
         registry::get::<App>(app)?.should_stop.store(true, Ordering::Relaxed);
         Ok(())
+    })
+}
+
+/// Lets the App's worker take the jobs that need `ability`, for as long as a hold lasts. Blocks
+/// until the hold has ended and every handler that needs the ability has returned. Another thread
+/// runs `pinfold_app_work`, which may start after this call.
+///
+/// - `client`, `hold`: The hold and its client, such as the `client` and `recipe` of a
+///   `pinfold_term_t`.
+///
+/// No handler starts after the hold has ended. If a run ends the hold for a move or a stop, running
+/// handlers may continue for the App's `grace_ms`, and can still use `pinfold_hold_write`. They are
+/// then cancelled, and their jobs return to the queue. If the hold is lost or released, they are
+/// cancelled at once. Their jobs use no attempt, but a job with only one attempt fails.
+///
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `ability` is empty or reserved, if the worker already
+/// has it, or if it does not fit into the worker's registration. `PINFOLD_ERR_INVALID_STATE` under
+/// `pinfold work --exec`, and if the worker has stopped or stops more than a second before the hold
+/// ends. The error of `pinfold_app_work` if the worker fails. The end of the hold is no error.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_app_provide(
+    app: *mut pinfold_app_t,
+    ability: CText,
+    client: *mut pinfold_client_t,
+    hold: u64,
+) -> pinfold_status_t {
+    guard(|| {
+        let app = registry::get::<App>(app)?.glue.clone();
+        let ability = ability.required("ability")?;
+        let hold = registry::get::<Client>(client)?.glue.provided_hold(hold)?;
+        block_on(None, async move { app.provide_during(&ability, hold).await })
     })
 }
 

@@ -219,6 +219,8 @@ pub enum Kind {
     AuthList,
     /// The template of an App's task. Only private operations take one.
     Template,
+    /// A hold of any client. Only private operations take one.
+    Hold,
     /// A `stat` record.
     Stat,
     /// A `stat` record or null.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Acl, MultiOp};
 use pinfold_recipes::TaskId;
-use pinfold_recipes::internal::Template;
+use pinfold_recipes::internal::{ProvidedHold, Template};
 use serde_json::{Value as Json, json};
 
 use crate::api::{API, Arg, Default as DefaultValue, Kind, Operation, Recipe};
@@ -41,6 +41,8 @@ pub enum Argument {
     Credentials(Vec<(String, Bytes)>),
     /// The template of an App's task, as [`Template::resolve`] returns it.
     Template(Template),
+    /// A hold of any client, as [`Client::provided_hold`](crate::Client::provided_hold) returns it.
+    Hold(Box<ProvidedHold>),
 }
 
 impl Argument {
@@ -91,6 +93,7 @@ impl Argument {
             Kind::AclList => return self.check_type(arg, matches!(self, Self::Acl(_))),
             Kind::AuthList => return self.check_type(arg, matches!(self, Self::Credentials(_))),
             Kind::Template => return self.check_type(arg, matches!(self, Self::Template(_))),
+            Kind::Hold => return self.check_type(arg, matches!(self, Self::Hold(_))),
             Kind::I32 => (i32::MIN.into(), i32::MAX.into()),
             Kind::U32 => (0, u32::MAX.into()),
             Kind::Recipe | Kind::Watch => (0, i64::MAX),
@@ -122,7 +125,10 @@ impl Argument {
             |acl: &Acl| json!({"perms": acl.perms, "scheme": acl.id.scheme, "id": acl.id.id});
         match self {
             // No option has one of these types.
-            Argument::Absent | Argument::MultiOps(_) | Argument::Template(_) => Json::Null,
+            Argument::Absent
+            | Argument::MultiOps(_)
+            | Argument::Template(_)
+            | Argument::Hold(_) => Json::Null,
             Argument::Text(text) => json!(text),
             Argument::Bytes(data) => bytes(data),
             Argument::Number(number) => match (arg.kind.enumeration(), i32::try_from(*number)) {
@@ -478,6 +484,13 @@ impl RecipeCall {
         match self.take("template") {
             Argument::Template(template) => Ok(template),
             _ => Err(self.wrong_type("template", "a template")),
+        }
+    }
+
+    pub(crate) fn hold(&mut self) -> Result<ProvidedHold, Error> {
+        match self.take("hold") {
+            Argument::Hold(hold) => Ok(*hold),
+            _ => Err(self.wrong_type("hold", "a hold")),
         }
     }
 

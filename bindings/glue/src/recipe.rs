@@ -19,6 +19,7 @@ mod ordering;
 mod partitioner;
 mod path_cache;
 mod persistent_node;
+mod provide;
 mod queue;
 mod registry;
 mod retention;
@@ -244,6 +245,7 @@ impl Recipes {
             "schedule" => self.run_schedule(verb, call).boxed(),
             "claim" => self.run_claim(ticket, call).boxed(),
             "master" => self.run_master(ticket, verb, call).boxed(),
+            "worker" if verb == "provide" => self.run_provide(call).boxed(),
             "worker" if is_task_report(verb) => self.run_task_report(verb, call).boxed(),
             "worker" => self.run_worker(ticket, verb, call).boxed(),
             _ => ready(Err(not_implemented(&call))).boxed(),

@@ -8,6 +8,7 @@ use pinfold_glue::api::{API, Arg, Kind};
 use pinfold_glue::enumeration::create_mode;
 use pinfold_glue::{Acl, Argument, Error, Id, MultiOp, ReadOp};
 
+use crate::client::NativeClient;
 use crate::template::NativeTemplate;
 
 /// An ACL entry, passed as `[perms, scheme, id]`.
@@ -92,6 +93,11 @@ pub(crate) fn convert_argument(
         Kind::Template => {
             let template = ClassInstance::<NativeTemplate>::from_unknown(value)?;
             Argument::Template(template.inner.resolve())
+        }
+        Kind::Hold => {
+            let (client, hold) = <(ClassInstance<'_, NativeClient>, i64)>::from_unknown(value)?;
+            let hold = client.inner().provided_hold(hold.cast_unsigned());
+            return Ok(hold.map(|hold| Argument::Hold(Box::new(hold))));
         }
         _ => Argument::Number(i64::from_unknown(value)?),
     }))

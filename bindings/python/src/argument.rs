@@ -11,6 +11,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyByteArray, PyBytes, PyMapping, PyMemoryView, PyString, PyTuple};
 
 use crate::multi;
+use crate::provided_hold::ProvidedHold;
 use crate::template::Template;
 
 /// Converts a `bytes`, `bytearray` or `memoryview` object to znode data.
@@ -89,6 +90,7 @@ pub(crate) fn convert_argument(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<
         }
         Kind::MultiOps => Argument::MultiOps(multi::ops(value)?),
         Kind::Template => Argument::Template(value.cast::<Template>()?.get().0.resolve()),
+        Kind::Hold => Argument::Hold(Box::new(value.cast::<ProvidedHold>()?.get().0.clone())),
         _ => Argument::Number(value.extract()?),
     })
 }

@@ -22,6 +22,7 @@ mod op;
 mod options;
 mod outbox;
 mod process;
+mod provided_hold;
 mod recipe;
 mod server;
 mod stat;
@@ -50,6 +51,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<process::StopRequests>()?;
     module.add_class::<server::Server>()?;
     module.add_class::<template::CallReceipts>()?;
+    module.add_class::<provided_hold::ProvidedHold>()?;
     module.add_class::<template::Template>()?;
     module.add_class::<template::Templates>()?;
     module.add_function(wrap_pyfunction!(api_json, module)?)?;

@@ -394,9 +394,12 @@ fn field_type(kind: Kind) -> &'static str {
         Kind::F64 => "number",
         Kind::BytesList => "readonly Buffer[]",
         Kind::IdentityList => "readonly Identity[]",
-        Kind::MultiOps | Kind::MultiResults | Kind::ReadOps | Kind::AuthList | Kind::Template => {
-            "unknown"
-        }
+        Kind::MultiOps
+        | Kind::MultiResults
+        | Kind::ReadOps
+        | Kind::AuthList
+        | Kind::Template
+        | Kind::Hold => "unknown",
     }
 }
 

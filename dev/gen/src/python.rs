@@ -499,7 +499,7 @@ fn kind_name(kind: Kind, nullable: bool) -> &'static str {
         Kind::AuthList => "tuple[tuple[str, bytes], ...]",
         Kind::Stat => "Stat",
         Kind::NullableStat => "Stat | None",
-        Kind::Template => "object",
+        Kind::Template | Kind::Hold => "object",
     }
 }
 

@@ -107,6 +107,14 @@ fn planted_partitioner_bugs_are_caught() {
 }
 
 #[test]
+fn planted_provide_bugs_are_caught() {
+    let config = RunConfig { seconds: 40, ..RECIPES };
+    let seeds = || (2..400).step_by(4);
+    assert_caught_by(config.clone(), seeds(), "start-without-hold", "started without its hold");
+    assert_caught_by(config, seeds(), "move-running-shard", "of its handlers are running");
+}
+
+#[test]
 fn planted_worker_bugs_are_caught() {
     assert_caught(WORKERS, 200, "retry-together", "a healthy task became the dead letter");
     assert_caught(WORKERS, 200, "ignore-start-record", "and max_attempts is");

@@ -17,7 +17,7 @@ mod manifest;
 mod mixed;
 mod neighbours;
 mod node;
-mod node_outbox;
+pub(crate) mod node_outbox;
 mod oldest;
 mod program;
 mod python;

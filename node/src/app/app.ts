@@ -4,7 +4,8 @@ import { PinfoldError } from "../error";
 import { observeStopRequests, runUntilSignal } from "../host/signals";
 import { SIGNAL } from "../inbox";
 import type { NativeTemplates, NativeValue } from "../native";
-import type { WaitOptions } from "../recipes/hold";
+import type { Hold, WaitOptions } from "../recipes/hold";
+import { GRACE_MS } from "../recipes/tasks/worker";
 import * as record from "../record";
 import { CLIENT_DEFAULTS, type ClientOptions } from "../vocabulary";
 import { Connection } from "./connection";
@@ -26,6 +27,7 @@ import { checkJobOptions, checkSubmitTimeout, type JobOptions } from "./options"
 import type { SqlClient } from "./outbox/driver";
 import { type Outbox, Outboxes, type OutboxOptions } from "./outbox/outbox";
 import type { IfUntyped, Open } from "./parameters";
+import { provide } from "./provide";
 import { checkRetention, type Retention, type RetentionOptions } from "./retention";
 import type { RetryOn } from "./retry-on";
 import {
@@ -116,7 +118,10 @@ export interface WorkOptions {
   readonly concurrency?: number | undefined;
   /** The ID of the worker, which must be unique among live workers. Default: a generated ID. */
   readonly id?: string | undefined;
-  /** How long running jobs may continue when the worker stops, in milliseconds. Default: 8000. */
+  /**
+   * How long running jobs may continue when the worker stops or an ability that they need moves, in
+   * milliseconds. Default: 8000.
+   */
   readonly graceMs?: number | undefined;
 }
 
@@ -126,6 +131,22 @@ export interface AppWorker {
   readonly id: string;
   /** Resolves when the worker has stopped, and rejects if an error ends it. */
   readonly ended: Promise<void>;
+  /**
+   * Takes the jobs that need `ability` for as long as `hold` lasts. Resolves once the hold has
+   * ended and every handler that needs the ability has returned.
+   *
+   * No handler starts after the hold has ended. If a `run` ends the hold for a move or a stop,
+   * running handlers have the worker's `graceMs` to finish, and can still use `hold.write`. Their
+   * signals then abort, and their jobs return to the queue. If the hold is lost or released, the
+   * signals abort at once. Those jobs use no attempt, but a job with `maxAttempts: 1` fails.
+   *
+   * Rejects with INVALID_ARGUMENT if the ability is empty or reserved, if the worker already has
+   * it, or if it does not fit into the worker's registration. If the worker fails, rejects with its
+   * error. If it has stopped, or stops more than a second before the hold ends, rejects with
+   * INVALID_STATE. A worker that has ended does not wait for a handler that ignores its signal, and
+   * neither does this call.
+   */
+  provide(ability: string, hold: Hold): Promise<void>;
   /**
    * Takes no new jobs, and waits up to `graceMs` for the running ones. Unfinished jobs then return
    * to the queue without using an attempt.
@@ -484,7 +505,14 @@ export class App {
           await worker.stop({ timeoutMs: graceMs ?? given.graceMs });
           await ended;
         };
-        resolve({ id: worker.id, ended, stop, [Symbol.asyncDispose]: () => stop() });
+        resolve({
+          id: worker.id,
+          ended,
+          provide: (ability, hold) =>
+            provide(worker.provider, ability, hold, given.graceMs ?? GRACE_MS),
+          stop,
+          [Symbol.asyncDispose]: () => stop(),
+        });
         await ended;
       });
       running.catch(reject).finally(() => this.#workers.delete(started));

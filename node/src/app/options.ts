@@ -26,6 +26,7 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
       | "key"
       | OtherKey
       | "keepResultMs"
+      | "needs"
       | "after"
       | "onFailure"
     >,
@@ -52,11 +53,16 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
    * with `INVALID_ARGUMENT` while the other has the key.
    */
   readonly key?: TaskKey<Args> | undefined;
+  /**
+   * The abilities that the job requires, or a function that computes them from the arguments of the
+   * task. Only a worker that has all of them receives the job. Default: none.
+   */
+  readonly needs?: readonly string[] | ((...args: Args) => readonly string[]) | undefined;
   /** Jobs, or their IDs, that must be done before the job starts. */
   readonly after?: readonly (Job | string)[] | undefined;
   /**
    * A task, or its name, that is submitted with its own options when the job fails permanently or
-   * is cancelled. Its `key`, `limitKey` and `fairnessKey` must not be functions.
+   * is cancelled. Its `key`, `limitKey` and `needs` must not be functions.
    */
   readonly onFailure?:
     | { readonly name: string; readonly submit: (failure: JobFailure) => unknown }
@@ -143,7 +149,7 @@ export function toTable(subject: string, options: object): string {
 
 /** Converts an option to the value that the core's template takes. */
 function toStored(prefix: string, name: string, value: unknown): unknown {
-  if (typeof value === "function" && /^key$|Key$/.test(name)) return true;
+  if (typeof value === "function" && /^(key|needs)$|Key$/.test(name)) return true;
   if (value === Infinity && (name === "maxAttempts" || name === "keepResultMs")) return "inf";
   if (name === "submitOnce" || (value === false && name === "keepResultMs")) return value;
   if (name === "after") {

@@ -56,10 +56,10 @@ export function computeKeys(
 ): string[] {
   return functions.map((option) => {
     const key = (options as Record<string, (...args: unknown[]) => unknown>)[option]?.(...args);
-    return argument.text(
-      `the result of the ${option} function of task ${JSON.stringify(name)}`,
-      key,
-    );
+    const subject = `the result of the ${option} function of task ${JSON.stringify(name)}`;
+    if (option !== "needs") return argument.text(subject, key);
+    // A function that returns nothing must not let every worker take the job.
+    return JSON.stringify(argument.texts(subject, key ?? null));
   });
 }
 

@@ -39,6 +39,11 @@ export class Hold extends Held {
     this.abortByClock();
   }
 
+  /** @internal The form in which an operation of any client takes this hold. */
+  get asArgument(): readonly unknown[] {
+    return [this.inbox.native, this.recipe];
+  }
+
   /** The operation that makes a `multi` fail once this is lost, whatever this process believes. */
   check(): MultiOp {
     return { op: "check", path: this.path, version: -1 };

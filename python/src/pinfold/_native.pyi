@@ -18,6 +18,7 @@ __all__ = [
     "MultiOp",
     "Op",
     "OutboxTable",
+    "ProvidedHold",
     "RECIPE",
     "REPLY",
     "ReadOp",
@@ -123,6 +124,11 @@ class OutboxTable:
     @staticmethod
     def stats(answer: str) -> tuple[int, int, int | None]: ...
     def explain(self, message: str) -> str | None: ...
+
+@final
+class ProvidedHold:
+    def __new__(cls, client: Client, hold: int) -> ProvidedHold: ...
+    def withdraw(self) -> None: ...
 
 @final
 class Templates:

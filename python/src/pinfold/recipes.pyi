@@ -8,6 +8,7 @@ from typing_extensions import Self, Unpack
 from pinfold import _recipes
 from pinfold._native import MultiOp
 from pinfold._recipes import Fatal as Fatal, GiveBack as GiveBack, to_json as to_json
+from pinfold._recipes import Owner as Owner
 from pinfold._stream import Stream
 from pinfold._vocabulary import (
     AssignmentStrategy,
@@ -56,6 +57,7 @@ __all__ = [
     "Members",
     "Membership",
     "Observer",
+    "Owner",
     "Partitioner",
     "PersistentNode",
     "PriorityQueue",
@@ -75,11 +77,13 @@ __all__ = [
     "ensure_path",
     "partitioner",
     "persistent_node",
+    "put_data",
     "submit",
     "to_json",
     "tree_cache",
     "watch_children",
     "watch_data",
+    "watch_owners",
 ]
 
 class _ContextManager:
@@ -288,8 +292,20 @@ def watch_children(
     timeout: float | None = None,
     wait: bool = False,
 ) -> StateWatch: ...
+def watch_owners(
+    client: Client,
+    path: str,
+    callback: Callable[[dict[str, Owner]], object],
+    *,
+    on_error: Callable[[Error], object] | None = None,
+    timeout: float | None = None,
+    wait: bool = False,
+) -> StateWatch: ...
 
 def ensure_path(client: Client, path: str, timeout: float | None = None) -> None: ...
+def put_data(
+    client: Client, path: str, data: bytes, timeout: float | None = None
+) -> None: ...
 def delete_tree(client: Client, path: str, timeout: float | None = None) -> None: ...
 def copy_tree(
     client: Client, path: str, to: str, timeout: float | None = None
@@ -330,6 +346,7 @@ def partitioner(
     timeout: float | None = None,
     *,
     even: bool = False,
+    data: bytes = b"",
 ) -> Partitioner: ...
 
 class Queue(_recipes.Queue):

@@ -1,6 +1,7 @@
 // Tests the App: the conversion of arguments and results, and exceptions as failures.
 
 #include "expect.hpp"
+#include <future>
 #include <thread>
 
 using pinfold::Json;
@@ -75,6 +76,31 @@ static void test_failures(const pinfold::App& app) {
     EXPECT_ERROR(PINFOLD_ERR_INVALID_ARGUMENT, "out of range", app.submit("add", UINT64_MAX, 1));
 }
 
+static void test_provide(const pinfold::App& app, const std::string& hosts) {
+    pinfold::Client client(hosts);
+    pinfold::SubmitOptions options;
+    options.needs = {"s1"};
+    auto run = std::async(std::launch::async, [&] {
+        client.partitions("/shards").run("a", std::vector<std::string>{"s1"},
+                                         [&](const std::string& shard, const pinfold::Term& term) {
+                                             app.provide(shard, term);
+                                         });
+    });
+    EXPECT(app.submit_with(options, "add", 1, 2).result<int>(30s) == 3);
+    client.partitions("/shards").stop();
+    run.get();
+
+    const auto hold = client.lock("/lock").acquire();
+    EXPECT_ERROR(PINFOLD_ERR_INVALID_ARGUMENT, "reserved", app.provide("add()", hold));
+    auto providing = std::async(std::launch::async, [&] { app.provide("s1", hold); });
+    EXPECT(app.submit_with(options, "add", 3, 4).result<int>(30s) == 7);
+    hold.release();
+    providing.get();
+    app.provide("s1", hold);  // The end of a hold is no error.
+    EXPECT(pinfold_app_provide(app.native_handle(), "s1", client.native_handle(), 0) ==
+           PINFOLD_ERR_INVALID_HANDLE);
+}
+
 int main() {
     alarm(120);
     pinfold::Server server;
@@ -86,6 +112,7 @@ int main() {
     std::thread worker([&app] { app.work(4); });
     test_values(app);
     test_failures(app);
+    test_provide(app, server.address());
     app.stop();
     worker.join();
 }

@@ -1,9 +1,11 @@
 //! The questions that a binding asks about a hold under which it runs the application's work.
 
-use pinfold_recipes::internal::{WorkError, ends_term, is_lost};
+use std::sync::atomic::Ordering;
+
+use pinfold_recipes::internal::{ProvidedHold, WorkError, ends_term, is_lost};
 
 use super::Client;
-use crate::name_of;
+use crate::{Error, name_of};
 
 impl Client {
     /// Returns `true` if an error of the leader's work only ends the term with the handle `term`,
@@ -19,5 +21,15 @@ impl Client {
     /// held, even after a stop request. It never blocks.
     pub fn is_lost(&self, term: u64) -> bool {
         self.check_open().is_err() || self.0.recipes.with_term(term, is_lost).unwrap_or(true)
+    }
+
+    /// Returns the hold with the handle `hold` for one call of `provide`, even if it has ended.
+    ///
+    /// # Errors
+    ///
+    /// Returns `INVALID_HANDLE` if `hold` cannot be a hold of this client, and `FORKED` in a child.
+    pub fn provided_hold(&self, hold: u64) -> Result<ProvidedHold, Error> {
+        self.0.owner.check()?;
+        self.0.recipes.provided_hold(hold, self.0.next_ticket.load(Ordering::Relaxed))
     }
 }

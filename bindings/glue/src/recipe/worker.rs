@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::internal::{AppHost, HandlerOutcome, wait_for_return};
+use pinfold_recipes::internal::{AppHost, HandlerOutcome, drain_for, wait_for_return};
 use pinfold_recipes::{
     AttemptDetails, ScheduleDefinition, TaskId, Worker, WorkerOptions, from_json,
 };
-use tokio::time::timeout;
 
 use super::claim::failure;
 use super::hosted_worker::{HostedWorker, WorkerKind};
@@ -85,9 +84,7 @@ impl Recipes {
     /// Stops a worker, after giving it up to `grace` to finish its tasks.
     async fn stop_worker(&self, recipe: u64, grace: Duration) -> Result<Value, Error> {
         let drain = async |hosted: &HostedWorker| match &hosted.kind {
-            WorkerKind::Plain(worker) => {
-                !grace.is_zero() && timeout(grace, worker.drain()).await.is_ok()
-            }
+            WorkerKind::Plain(worker) => !grace.is_zero() && drain_for(worker, grace).await,
             WorkerKind::App(app) => app.drain_within(grace).await,
         };
         if self.find::<HostedWorker>(recipe)?.wait(recipe, drain).await? {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use pinfold_client::{Error, Options, path};
 
 use super::protocol::AppDefinition;
+use super::providing::Workers;
 use super::settings::ClientSettings;
 use super::{App, Inner};
 use crate::base::session::invalid_argument;
@@ -75,7 +76,9 @@ impl AppBuilder {
         self
     }
 
-    /// Sets how long running handlers may continue when a worker stops. The default is 8 seconds.
+    /// Sets how long running handlers may continue when a worker stops, or when an ability of
+    /// [`App::provide`] moves. The default is 8 seconds.
+    ///
     /// Under `pinfold work --exec`, the supervisor's `--grace` applies instead.
     pub fn grace(self, grace: Duration) -> AppBuilder {
         AppBuilder { grace, ..self }
@@ -100,7 +103,8 @@ impl AppBuilder {
         definition.hosts = hosts;
         definition.client = described.parse()?;
         let client_builder = settings.with_environment(lookup)?.apply(options)?;
-        Ok(App(Arc::new(Inner { definition, client_builder, grace, connection: OnceLock::new() })))
+        let (connection, workers) = (OnceLock::new(), Workers::default());
+        Ok(App(Arc::new(Inner { definition, client_builder, grace, connection, workers })))
     }
 }
 

@@ -112,6 +112,7 @@ async fn serve(
     functions: HandlerTable,
     mut stop: BoxStream<'_, ()>,
 ) -> Result<(), Error> {
+    app.0.workers.add(worker.provider());
     let host = worker.worker().host().clone();
     let attempts = Attempts::default();
     let runner = Arc::new(LocalRunner { app: app.clone(), host, functions, attempts });
@@ -172,6 +173,9 @@ impl LocalRunner {
         let Some((assignment, details)) = held else {
             return drop(Box::pin(host.release(offer)).await);
         };
+        if !host.confirm_holds(offer) {
+            return;
+        }
 
         job_log::started(&offer.task, host.worker_id(), "the App is calling its handler");
         let (latest, mut reports) = watch::channel(String::new());

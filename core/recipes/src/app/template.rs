@@ -28,7 +28,7 @@ use crate::tasks::model::options::TaskOptions;
 
 /// The options that an `on_failure` task cannot have as functions, because no code of the
 /// application runs when its job is created. A fairness key only affects the order, and is dropped.
-const CONSTANT_ON_FAILURE: [&str; 2] = ["key", "limit_key"];
+const CONSTANT_ON_FAILURE: [&str; 3] = ["key", "limit_key", "needs"];
 
 /// The defaults, the defined tasks and the declared schedules of one App.
 #[derive(Clone)]

@@ -118,6 +118,10 @@ pub(crate) enum Failpoint {
     RestartReplaced,
     /// Lets a partitioner's run release a revoked item while its work is still running.
     ReleaseRunningItem,
+    /// Starts a task although the hold for one of its abilities has ended.
+    StartWithoutHold,
+    /// Lets `provide` return while a handler that needs its ability is still running.
+    MoveRunningShard,
     /// Lets a partitioner divide evenly although another member does not.
     DivideEvenlyAlone,
 }
@@ -181,6 +185,8 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::IgnoreReceiptEpoch => "ignore-receipt-epoch",
         Failpoint::TrimHeldReceipts => "trim-held-receipts",
         Failpoint::ReleaseRunningItem => "release-running-item",
+        Failpoint::StartWithoutHold => "start-without-hold",
+        Failpoint::MoveRunningShard => "move-running-shard",
         Failpoint::DivideEvenlyAlone => "divide-evenly-alone",
     };
     client.options().world.as_ref().is_some_and(|world| world.is_planted(name))

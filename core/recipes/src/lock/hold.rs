@@ -1,5 +1,6 @@
 //! The handle that represents an acquired lock, lease, claim or leadership.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -44,6 +45,8 @@ pub struct Hold {
     dismissal: watch::Sender<Option<&'static str>>,
     /// The time of the first write after the dismissal.
     finishing_since: OnceLock<Instant>,
+    /// The number of [`WriteExtension`]s.
+    extensions: Arc<AtomicUsize>,
 }
 
 /// The value that owns the hold's znode. Dropping it deletes the znode.
@@ -54,12 +57,23 @@ enum Kind {
 }
 
 /// A view of a [`Hold`] that does not keep it from being released.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct HoldStatus {
     guard: Weak<Guard>,
     dismissal: watch::Receiver<Option<&'static str>>,
     loss: watch::Receiver<Option<String>>,
     failure: Arc<OnceLock<String>>,
+    extensions: Arc<AtomicUsize>,
+}
+
+/// Keeps the period in which a dismissed holder may still write from starting, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct WriteExtension(Arc<AtomicUsize>);
+
+impl Drop for WriteExtension {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 impl HoldStatus {
@@ -69,12 +83,36 @@ impl HoldStatus {
             dismissal: hold.dismissal.subscribe(),
             loss: hold.guard.loss(),
             failure: hold.failure.clone(),
+            extensions: hold.extensions.clone(),
         }
     }
 
     pub(crate) fn is_held(&self) -> bool {
         self.guard.upgrade().is_some_and(|guard| guard.is_held())
             && self.dismissal.borrow().is_none()
+    }
+
+    /// Returns `true` if the hold was lost or released. Any other dismissal keeps the rivals out.
+    pub(super) fn is_lost(&self) -> bool {
+        !self.guard.upgrade().is_some_and(|guard| guard.is_held())
+            || *self.dismissal.borrow() == Some(RELEASED)
+    }
+
+    /// Waits until the hold is lost or released, and returns the reason.
+    pub(super) async fn wait_for_loss(&self) -> String {
+        let mut loss = self.loss.clone();
+        let reason = loss.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
+        reason.unwrap_or_else(|| RELEASED.to_owned())
+    }
+
+    /// Waits until the hold is dismissed or dropped.
+    pub(super) async fn wait_for_dismissal(&self) {
+        drop(self.dismissal.clone().wait_for(Option::is_some).await);
+    }
+
+    pub(super) fn extend_writes(&self) -> WriteExtension {
+        self.extensions.fetch_add(1, Ordering::Relaxed);
+        WriteExtension(self.extensions.clone())
     }
 
     /// Returns why the hold has ended, unless it was released on purpose.
@@ -94,6 +132,7 @@ impl Hold {
             failure: Arc::default(),
             dismissal: watch::Sender::new(None),
             finishing_since: OnceLock::new(),
+            extensions: Arc::default(),
         }
     }
 
@@ -214,6 +253,7 @@ impl Hold {
         // ends when a write fails must end too.
         let dismissal = *self.dismissal.borrow();
         if let Some(reason) = dismissal
+            && self.extensions.load(Ordering::Relaxed) == 0
             && self.finishing_since.get_or_init(Instant::now).elapsed() >= STOP_GRACE_PERIOD
         {
             let holder = if matches!(self.kind, Kind::Contender(_)) { "leader" } else { "owner" };

@@ -9,6 +9,7 @@ pub(crate) mod host;
 pub(crate) mod outcome;
 pub(crate) mod pause_marker;
 pub(crate) mod prefetch;
+pub(crate) mod provisions;
 mod recent_results;
 pub(crate) mod returning;
 mod settler;

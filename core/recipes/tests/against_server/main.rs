@@ -65,6 +65,7 @@ mod tasks {
     mod outbox;
     mod pause;
     mod progress;
+    mod provide;
     mod queue;
     mod retention;
     mod schedule;

@@ -4,6 +4,7 @@
 
 #include <pinfold.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +22,18 @@ static pinfold_app_t *app;
 static pinfold_json_t *opened;
 static pthread_t worker;
 static uint32_t threads;
+static atomic_bool is_repaired;
+
+/* A partitioner's run with one item, whose work provides an ability. */
+static struct {
+    pinfold_client_t *client;
+    pthread_t thread;
+    char group[256];
+    char ability[64];
+    _Atomic uint64_t hold;
+    _Atomic pinfold_status_t status;
+    atomic_bool has_ended;
+} owner;
 
 /* Returns `parent` followed by an index. The text is valid until the next call on this thread. */
 static const char *at(const char *parent, size_t index)
@@ -100,6 +113,72 @@ static pinfold_status_t forward(void *unused, pinfold_attempt_t *attempt)
     return pinfold_job_free(job);
 }
 
+static pinfold_status_t stuck(void *unused, pinfold_attempt_t *attempt)
+{
+    (void)unused, (void)attempt;
+    while (!is_repaired) nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+    return PINFOLD_OK;
+}
+
+static pinfold_status_t provide(void *unused, const char *item, const pinfold_term_t *term)
+{
+    (void)unused, (void)item;
+    owner.hold = term->recipe;
+    return pinfold_app_provide(app, owner.ability, term->client, term->recipe);
+}
+
+static void *run_owner(void *unused)
+{
+    const char *items[] = {"item"};
+    owner.status =
+        pinfold_partitioner_run(owner.client, owner.group, "a", items, 1, provide, NULL, NULL);
+    owner.has_ended = 1;
+    return unused;
+}
+
+static void close_owner(void)
+{
+    if (owner.client == NULL) return;
+    pinfold_client_close(owner.client);
+    pthread_join(owner.thread, NULL);
+    pinfold_client_free(owner.client);
+    owner.client = NULL;
+}
+
+static pinfold_status_t own(const pinfold_json_t *command)
+{
+    pinfold_client_options_t options;
+    close_owner();
+    pinfold_client_options_init(&options, sizeof options);
+    options.hosts = pinfold_json_text(opened, "/hosts", NULL);
+    TRY(pinfold_client_connect(&options, &owner.client));
+    snprintf(owner.group, sizeof owner.group, "%s/group", pinfold_json_text(opened, "/root", NULL));
+    snprintf(owner.ability, sizeof owner.ability, "%s",
+             pinfold_json_text(command, "/args/ability", NULL));
+    owner.hold = 0;
+    owner.status = PINFOLD_OK;
+    owner.has_ended = 0;
+    return pthread_create(&owner.thread, NULL, run_owner, NULL);
+}
+
+static pinfold_status_t disown(const pinfold_json_t *command)
+{
+    char claim[300];
+    TRY(pinfold_partitioner_stop(owner.client, owner.group));
+    if (pinfold_json_kind(command, "/args/is_lost") != PINFOLD_JSON_TRUTH) return PINFOLD_OK;
+    snprintf(claim, sizeof claim, "%s/claims/item", owner.group);
+    return pinfold_delete(owner.client, claim, PINFOLD_ANY_VERSION, PINFOLD_FOREVER, NULL);
+}
+
+static pinfold_status_t describe_owner(pinfold_json_t *reply)
+{
+    const int32_t is_held = pinfold_client_holds(owner.client, owner.hold);
+    TRY(pinfold_json_set_truth(reply, "/ok/is_held", is_held));
+    TRY(pinfold_json_set_truth(reply, "/ok/has_ended", owner.has_ended));
+    if (owner.status == PINFOLD_OK) return pinfold_json_set(reply, "/ok/error", "null", 4);
+    return pinfold_json_set_text(reply, "/ok/error", pinfold_status_name(owner.status));
+}
+
 static void *work(void *unused)
 {
     if (pinfold_app_work(app, threads) != PINFOLD_OK) abort();
@@ -120,7 +199,7 @@ static pinfold_status_t replace_app(const pinfold_json_t *command)
         const char *name;
         pinfold_handler_fn handler;
     } tasks[] = {{"echo", echo}, {"add", add},         {"flaky", flaky},    {"fatal", fatal},
-                 {"hang", hang}, {"context", context}, {"forward", forward}};
+                 {"hang", hang}, {"context", context}, {"forward", forward}, {"stuck", stuck}};
     const char *abilities[MAX_ITEMS];
     pinfold_client_options_t client;
     pinfold_app_options_t options;
@@ -131,6 +210,8 @@ static pinfold_status_t replace_app(const pinfold_json_t *command)
     options.abilities = abilities;
     options.ability_count = texts(command, "/args/abilities", abilities);
     options.max_results = (uint64_t)integer(command, "/args/max_results", 0);
+    options.grace_ms = integer(command, "/args/grace_ms", 0);
+    is_repaired = 0;
     pinfold_app_free(app);
     TRY(pinfold_app_new(pinfold_json_text(opened, "/root", NULL), &options, &app));
     for (size_t i = 0; i < sizeof tasks / sizeof *tasks; i++)
@@ -265,6 +346,10 @@ static pinfold_status_t call(const pinfold_json_t *command, pinfold_json_t *repl
     if (strcmp(op, "submit") == 0) return submit(command, reply);
     if (strcmp(op, "submit_many") == 0) return submit_many(command, reply);
     if (strcmp(op, "stop") == 0) return stop(), PINFOLD_OK;
+    if (strcmp(op, "repair") == 0) return is_repaired = 1, PINFOLD_OK;
+    if (strcmp(op, "own") == 0) return own(command);
+    if (strcmp(op, "disown") == 0) return disown(command);
+    if (strcmp(op, "owned") == 0) return describe_owner(reply);
     if (strcmp(op, "work") == 0) {
         threads = (uint32_t)integer(command, "/args/concurrency", 4);
         return pthread_create(&worker, NULL, work, NULL);
@@ -284,6 +369,7 @@ static int answer(const pinfold_json_t *command, pinfold_json_t *reply)
         if (replace_app(command) != PINFOLD_OK) abort();
         pinfold_json_set_text(reply, "/state", "connected");
     } else if (strcmp(verb, "close") == 0) {
+        close_owner();
         stop();
         pinfold_json_set_truth(reply, "/closed", 1);
     } else if (strcmp(verb, "call") == 0) {

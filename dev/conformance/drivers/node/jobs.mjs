@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { setImmediate, setTimeout } from "node:timers/promises";
 import { withEager, withRecording } from "../../../../node/dist/testing.js";
-import { App, currentTask, FatalError } from "../../../../node/index.mjs";
+import { App, Client, currentTask, FatalError, Partitioner } from "../../../../node/index.mjs";
 
 class Flaky extends Error {
   name = "Flaky";
@@ -37,14 +37,40 @@ function enterMode(app, mode) {
   });
 }
 
+/** Starts a partitioner's run with one item, whose work calls `provide`. */
+async function startOwner({ hosts, root }, provide) {
+  const client = await Client.connect(hosts);
+  const member = await Partitioner.start(client, `${root}/group`, { id: "a", items: ["item"] });
+  const stopping = new AbortController();
+  const ending = { has_ended: false, error: null };
+  let latest;
+  const work = (_item, hold) => {
+    latest = hold;
+    return provide(hold);
+  };
+  member.run(work, { signal: stopping.signal }).then(
+    () => Object.assign(ending, { has_ended: true }),
+    (error) => Object.assign(ending, { has_ended: true, error: error.codeName }),
+  );
+  return {
+    close: () => client.close(),
+    describe: () => ({ is_held: latest?.isHeld ?? false, ...ending }),
+    async stop(isLost) {
+      stopping.abort();
+      if (isLost) await client.delete(latest.path);
+    },
+  };
+}
+
 /** Returns the operations on one App. */
-async function open(opened, options) {
+async function open(opened, { grace_ms: graceMs, ...options } = {}) {
   const app = new App(opened.root, { hosts: opened.hosts, ...named(options) });
   if (opened.mode !== "server") await enterMode(app, opened.mode);
   const tasks = new Map();
   const submitted = new Map();
   const runs = [];
   const repair = new AbortController();
+  const owners = [];
   let worker;
   const handlers = {
     echo: (value) => value,
@@ -121,13 +147,21 @@ async function open(opened, options) {
       if (value?.$outcome) return submitted.get(value.$outcome).outcome;
       return value?.$task ? taskOf({ ...value, task: value.$task }) : value;
     },
-    close: () => app.close({ graceMs: 0 }),
+    async close() {
+      await Promise.all(owners.map((owner) => owner.close()));
+      await app.close({ graceMs: 0 });
+    },
     task: define,
     async work({ concurrency = 4 }) {
       for (const name of Object.keys(handlers)) if (!tasks.has(name)) define({ name });
-      if (opened.mode === "server") worker = await app.worker({ concurrency });
+      if (opened.mode === "server") worker = await app.worker({ concurrency, graceMs });
     },
     stop: () => worker.stop(),
+    async own({ ability }) {
+      owners.push(await startOwner(opened, (hold) => worker.provide(ability, hold)));
+    },
+    disown: (args) => owners.at(-1).stop(args?.is_lost),
+    owned: () => owners.at(-1).describe(),
     repair: () => repair.abort(),
     runs() {
       const counts = {};

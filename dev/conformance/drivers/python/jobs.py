@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 import pinfold
@@ -33,7 +34,7 @@ def keywords(options: Mapping[str, Any]) -> Json:
         value = math.inf if given == "inf" else given
         if name == "task_defaults":
             value = keywords(given)
-        elif name.endswith("key") and isinstance(given, dict):
+        elif name.endswith(("key", "needs")) and isinstance(given, dict):
             value = lambda *args, index=given["argument"]: args[index]  # noqa: E731
         elif name.endswith("_ms") and not isinstance(given, bool | None):
             value /= 1000
@@ -54,12 +55,51 @@ def encode(value: Any) -> object:
     return value.isoformat() if isinstance(value, datetime) else dict(value)
 
 
+class Owner:
+    """A partitioner's run with one item, whose work provides an ability."""
+
+    def __init__(self, opened: Json, provide: Callable[[pinfold.Hold], None]) -> None:
+        self.client = pinfold.Client(opened["hosts"]).connect()
+        self.member = pinfold.partitioner(self.client, f"{opened['root']}/group", "a", ["item"])
+        self.hold: pinfold.Hold | None = None
+        self.error: str | None = None
+        self.thread = threading.Thread(target=self.run, args=(provide,), daemon=True)
+        self.thread.start()
+
+    def run(self, provide: Callable[[pinfold.Hold], None]) -> None:
+        """Runs the partitioner, and keeps the name of its error."""
+
+        def work(_: str, hold: pinfold.Hold) -> None:
+            self.hold = hold
+            provide(hold)
+
+        try:
+            self.member.run(work)
+        except pinfold.Error as error:
+            self.error = error.name
+
+    def stop(self, is_lost: bool) -> None:
+        """Stops the run without waiting, and deletes the claim if the hold is to be lost."""
+        self.member.stop()
+        if is_lost and self.hold is not None:
+            self.client.delete(self.hold.path)
+
+    def describe(self) -> Json:
+        """Returns the reply to `owned`."""
+        is_held = self.hold is not None and self.hold.held
+        return {"is_held": is_held, "has_ended": not self.thread.is_alive(), "error": self.error}
+
+
 class Session:
     """One App, with its tasks and its worker."""
 
     def __init__(self, opened: Json, options: Mapping[str, Any]) -> None:
         self.opened = opened
-        self.app = pinfold.App(opened["root"], opened["hosts"], **keywords(options))
+        converted = keywords(options)
+        self.grace = converted.pop("grace", 8)
+        self.app = pinfold.App(opened["root"], opened["hosts"], **converted)
+        self.worker = self.app.worker()
+        self.owners: list[Owner] = []
         self.running = ExitStack()
         self.tasks: dict[str, Any] = {}
         self.jobs: dict[str, Any] = {}
@@ -227,7 +267,15 @@ class Session:
                 for name in self.handlers().keys() - self.tasks.keys():
                     self.define({"name": name})
                 if self.opened["mode"] == "server":
-                    self.running.enter_context(self.app.worker(args.get("concurrency", 4)))
+                    self.worker = self.app.worker(args.get("concurrency", 4))
+                    self.running.enter_context(self.worker)
+            case "own":
+                provide = partial(self.worker.provide, args["ability"], grace=self.grace)
+                self.owners.append(Owner(self.opened, provide))
+            case "disown":
+                self.owners[-1].stop(args.get("is_lost", False))
+            case "owned":
+                return self.owners[-1].describe()
             case "stop":
                 self.running.close()
             case "repair":
@@ -249,6 +297,8 @@ class Session:
 
     def close(self) -> None:
         """Stops the worker, and closes the App."""
+        for owner in self.owners:
+            owner.client.close()
         self.running.close()
         self.app.close()
 

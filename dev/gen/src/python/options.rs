@@ -17,6 +17,7 @@ const SPECIAL_IN_APP: &[&str] = &[
     "not_before_ms",
     "key",
     "limit_key",
+    "needs",
     "keep_result_ms",
     "backoff_jitter",
     "key_until",

@@ -18,6 +18,7 @@ pub(crate) mod limits;
 pub(crate) mod partitions;
 mod queue_items;
 pub(crate) mod schedules;
+pub(crate) mod shards;
 pub(crate) mod submits;
 pub(crate) mod tasks;
 pub(crate) mod workers;
@@ -37,6 +38,7 @@ use partitions::Partitions;
 use pinfold_state::{Applied, Body, Entry, StateMachine, TreeEventKind};
 use queue_items::QueueItems;
 use schedules::{SCHEDULED, Schedules};
+use shards::ShardChecks;
 use submits::SubmitChecks;
 use tasks::Tasks;
 use workers::WorkerChecks;
@@ -80,6 +82,7 @@ pub(crate) struct RecipeChecks {
     revocations: Vec<(i64, String)>,
     pub(crate) exclusion: Exclusion,
     pub(crate) partitions: Partitions,
+    pub(crate) shards: ShardChecks,
     pub(crate) tasks: Tasks,
     pub(crate) submits: SubmitChecks,
     pub(crate) items: QueueItems,

@@ -29,7 +29,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 89] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 91] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -254,6 +254,16 @@ impl Bug {
             "release-running-item",
             recipes("release-running-item"),
             "a partitioner releases a revoked item while its work is still running",
+        ),
+        (
+            "start-without-hold",
+            recipes("start-without-hold"),
+            "a worker starts a job although the hold for one of its abilities has ended",
+        ),
+        (
+            "move-running-shard",
+            recipes("move-running-shard"),
+            "a call of provide returns while a handler that needs its ability is still running",
         ),
         (
             "divide-evenly-alone",

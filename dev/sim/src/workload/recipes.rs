@@ -15,6 +15,7 @@ mod partitions;
 mod queues;
 mod relay;
 mod schedules;
+mod shards;
 pub(crate) mod submits;
 mod tasks;
 pub(crate) mod unreliable;
@@ -93,7 +94,7 @@ pub(crate) async fn run(
         read_only: random.one_in(2),
         ..options(servers, ClientWorld::new(host.clone(), seed, bug), &mut random)
     };
-    let first = User::connect_with(options.clone(), host.clone(), number, phase.clone()).await;
+    let first = User::connect_with(options.clone(), host.clone(), number, phase).await;
     let mut users = 0;
     let mut user = || {
         users += 1;
@@ -142,19 +143,25 @@ pub(crate) async fn run(
     } else if number != 3 {
         tokio::spawn(deployments::run_canaries(user()));
     }
+    // Jobs that follow a shard's owner take another queue and further sessions, so they are rare.
+    if run_seed % 4 == 2 {
+        tokio::spawn(shards::run(user()));
+    }
     if number == 3 {
-        let world =
-            Some(Arc::new(ClientWorld::new(host.clone(), !seed, bug).at(Distance::FAR)) as _);
+        let world = Some(Arc::new(ClientWorld::new(host, !seed, bug).at(Distance::FAR)) as _);
         let options = Options { session_timeout: DISTANT_TIMEOUT, world, ..options };
-        let (nearby, random) = user();
-        tokio::spawn(async move {
-            let distant = User::connect_with(options, host, number, phase).await;
-            tokio::spawn(caches::follow((distant.clone(), random)));
-            caches::work_from_afar(distant, nearby).await;
-        });
+        tokio::spawn(run_distant(user(), options));
     }
     let (user, _) = user();
     user.write_heartbeats().await;
+}
+
+/// Runs the users of a second session in the process of `nearby`, which is far from the servers.
+async fn run_distant((nearby, random): (User, Random), options: Options) {
+    let User { host, number, phase, .. } = nearby.clone();
+    let distant = User::connect_with(options, host, number, phase).await;
+    tokio::spawn(caches::follow((distant.clone(), random)));
+    caches::work_from_afar(distant, nearby).await;
 }
 
 /// Returns the options of a client in `world`, with a random session timeout.

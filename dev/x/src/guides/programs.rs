@@ -14,6 +14,7 @@ use rustix::process::Signal;
 
 use super::{Args, start_server};
 use crate::build::{cache, capi, kotlin, node, python, rust, workspace};
+use crate::packages::node_outbox;
 use crate::processes::Process;
 use crate::step::{self, Steps};
 
@@ -93,6 +94,7 @@ const TUTORIALS: &[[&str; 3]] = &[
 /// The test of the guide to one's own master, which starts its own servers.
 const SHARDS: &str = "shards/test_shards.py";
 const PARTITIONS: &str = "partitions/test_partitions.py";
+const DOCUMENTS: &str = "documents/test_documents.py";
 /// The test of the guides' leaders, lock holders and consumers, which starts its own servers.
 const HOLDERS: &str = "test_holders.py";
 const RUST_SERVICE: &str = "test_service.py";
@@ -116,6 +118,10 @@ pub(super) fn run(args: &Args, dir: &Path, failures: &mut Vec<String>) {
     }
     if args.selects(PARTITIONS) {
         step::record_result(PARTITIONS, check_partitions(dir), failures);
+    }
+    // The guides of 0.1.10 do not have this example.
+    if args.selects(DOCUMENTS) && dir.join(DOCUMENTS).exists() {
+        step::record_result(DOCUMENTS, check_documents(dir), failures);
     }
     if args.selects(HOLDERS) {
         step::record_result(HOLDERS, check_holders(dir), failures);
@@ -178,6 +184,12 @@ fn check_partitions(dir: &Path) -> Result<()> {
     let mut test = pytest(dir, PARTITIONS)?;
     test.env("C_CONSUMER", capi::compile(&dir.join("partitions/consumer.c"))?);
     test.env("C_PREFIX", workspace::debug_dir()?.join("capi"));
+    step::output(&mut test).map(drop)
+}
+
+fn check_documents(dir: &Path) -> Result<()> {
+    let mut test = pytest(dir, DOCUMENTS)?;
+    test.env("BETTER_SQLITE3", node_outbox::drivers()?.join("better-sqlite3"));
     step::output(&mut test).map(drop)
 }
 

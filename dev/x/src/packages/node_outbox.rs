@@ -31,7 +31,7 @@ fn package() -> PathBuf {
 }
 
 /// Returns a `node_modules` directory with the newest drivers and query builders.
-pub(super) fn drivers() -> Result<PathBuf> {
+pub(crate) fn drivers() -> Result<PathBuf> {
     let drivers = third_party::node_modules("node-databases", PACKAGES)?;
     if !drivers.join("better-sqlite3/build/Release/better_sqlite3.node").exists() {
         // If it has to be compiled, optimising it would take several minutes.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import TYPE_CHECKING, Any, Literal, SupportsIndex, TypeVar
 
@@ -85,6 +85,9 @@ class TaskOptions(PlainTaskOptions, total=False):
     limit_key: str | Callable[..., object] | None
     """The key that the limits count by, or a function that computes it from the task's arguments.
     The default is the task's name."""
+    needs: Sequence[str] | Callable[..., Sequence[str]] | None
+    """The abilities that the job requires, or a function that computes them from the task's
+    arguments. Only a worker that has all of them receives the job."""
     keep_result: Duration | Literal[False] | None
     """How long the job's result is kept, instead of the application's ``keep_results``. With
     ``False``, the result is deleted within a second. ``math.inf`` keeps it forever."""
@@ -252,6 +255,17 @@ def _key(name: str, value: Any) -> str | bool:
     return value if isinstance(value, str) else True
 
 
+def _needs(name: str, value: Any) -> list[str] | bool:
+    return True if callable(value) else to.words(name, value)
+
+
+def encode_needs(task: str, needs: object) -> str:
+    """Checks the result of a ``needs`` function, and converts it for the core."""
+    if isinstance(needs, list | tuple | set) and all(isinstance(need, str) for need in needs):
+        return json.dumps(list(needs))
+    raise TypeError(f"task {task}: the needs function must return a list of str, not {needs!r}")
+
+
 _NOT_STORED = ("submit_timeout", "retry_on")
 
 # The function that checks and converts each type of the API table.
@@ -262,7 +276,6 @@ _CONVERTERS: dict[str, Callable[[str, Any], object]] = {
     "str": _word,
     "key": _key,
     "Duration": to_milliseconds,
-    "list[str]": to.words,
     "dict[str, str] | None": _strings,
 }
 
@@ -280,6 +293,7 @@ _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "on_failure": ("on_failure", _task_name),
     "submit_once": ("submit_once", _flag),
     "limit_key": ("limit_key", _key),
+    "needs": ("needs", _needs),
     "keep_result": ("keep_result_ms", _period),
     **{
         name: (table_name, _CONVERTERS[kind])

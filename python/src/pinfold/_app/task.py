@@ -22,7 +22,7 @@ from .job import Job
 from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import dump
-from .options import TaskOptions, pass_options, refuse_retry_on, timeout_seconds
+from .options import TaskOptions, encode_needs, pass_options, refuse_retry_on, timeout_seconds
 from .outbox.libraries import AsyncConnection, AsyncpgConnection, is_async, require_await
 from .outbox.writing import submit_in
 from .retry_on import to_predicate
@@ -202,7 +202,9 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
             bound = self._signature.bind(args, kwargs)
             bound.apply_defaults()
             key = self._options[name](*bound.args, **bound.kwargs)
-            if key is None or key == "":
+            if name == "needs":
+                key = encode_needs(self.name, key)
+            elif key is None or key == "":
                 raise ValueError(f"task {self.name}: the {name} function returned {key!r}")
             keys.append(str(key))
         return PreparedCall(payload, keys, outputs)

@@ -105,8 +105,6 @@ class PlainTaskOptions(TypedDict, total=False):
     """The time after submission before the job can be assigned."""
     priority: int | None
     """The priority of the job. Higher priorities are assigned first, and jobs of equal priority are assigned oldest first. Low-priority jobs are never starved indefinitely."""
-    needs: Sequence[str] | None
-    """The abilities that the job requires. Only a worker that has all of them receives the job."""
     schedule_to_start: Duration | None
     """How long the job may wait for a worker once it is due. After this time it becomes a dead letter. ``None`` means no limit."""
     heartbeat: Duration | None
@@ -132,7 +130,6 @@ PLAIN_TASK_OPTIONS = {
     "max_backoff": ("max_backoff_ms", "Duration"),
     "delay": ("delay_ms", "Duration"),
     "priority": ("priority", "int"),
-    "needs": ("needs", "list[str]"),
     "schedule_to_start": ("schedule_to_start_ms", "Duration"),
     "heartbeat": ("heartbeat_ms", "Duration"),
     "max_running": ("max_running", "int"),

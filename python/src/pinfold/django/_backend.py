@@ -30,6 +30,7 @@ from .._app.app import App
 from .._app.connection import complete
 from .._app.options import check_defaults
 from .._app.task import DefinedTask, PreparedCall
+from .._conversion import words
 from .._native import Op, OutboxTable
 from ._handlers import handler_of
 from ._outbox import add_outboxes, find_row
@@ -136,12 +137,14 @@ class Backend(BaseTaskBackend):
         # It is also the ID of the job's row in an outbox.
         result = new_result(task, OutboxTable.new_id(), args, kwargs)
         defined = self._define(task)
-        needs = [_ability(task.queue_name)] if self._is_routed else []
+        needs = defined._options.get("needs")
+        if self._is_routed:
+            needs = _with_ability(needs, _ability(task.queue_name))
         run_after = task.run_after and task.run_after.astimezone()
         configured = defined.options(
             priority=int(task.priority),
             not_before=run_after,
-            needs=[*defined._options.get("needs", ()), *needs],
+            needs=needs,
             metadata={**defined._options.get("metadata", {}), **metadata_of(result)},
         )
         if uses_outbox(self.app):
@@ -225,6 +228,13 @@ def _import_task(name: str) -> AnyTask:
         if task.module_path == name:
             return task
     raise ImportError(f"{name} is not a task; import the module that makes it one")
+
+
+def _with_ability(needs: Any, ability: str) -> Any:
+    """Adds an ability to the option ``needs``, which may be a function."""
+    if not callable(needs):
+        return [*(needs or ()), ability]
+    return lambda *args, **kwargs: [*words("needs", needs(*args, **kwargs)), ability]
 
 
 def _ability(queue: str) -> str:

@@ -19,7 +19,8 @@ use std::mem::MaybeUninit;
 /// release an item or loses an item. If another member has the same ID, the call waits until that
 /// member is gone, even if it belongs to this client. After a session expires, the member rejoins
 /// in a new session. Python and Node also accept `even`, which keeps each share within one item of
-/// its exact proportion if every member has it. C, C++ and Kotlin accept `even` only in their run.
+/// its exact proportion if every member has it, and `data`, which `watch_owners` reports with each
+/// of the member's items. C and C++ accept both only in their run, as Kotlin does `even`.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `id`: The ID of this member, which must be unique within the group.

@@ -435,6 +435,20 @@ static WORKER: &[Operation] = &[
         ordering: Ordering::Plain,
     },
     Operation {
+        name: "worker_provide",
+        doc: "Gives an App's worker an ability during a hold. Completes once the hold has ended \
+              and every handler that needs the ability has returned.",
+        args: &[
+            RECIPE,
+            arg("ability", Kind::Text, "The ability, which is matched against each job's `needs`."),
+            arg("hold", Kind::Hold, "The hold."),
+            arg("grace_ms", Kind::I64, "How long handlers may continue after a move or a stop."),
+        ],
+        result: "done",
+        errors: &["INVALID_ARGUMENT", "INVALID_STATE"],
+        ordering: Ordering::OutlastsClose,
+    },
+    Operation {
         name: "worker_settle",
         doc: "Settles a task whose handler ended without a result.",
         args: &[

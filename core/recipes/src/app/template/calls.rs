@@ -21,6 +21,7 @@ pub struct Calls {
     /// The payloads.
     pub payloads: Vec<Bytes>,
     /// For each call in turn, the results of the functions that [`Template::functions`] names.
+    /// That of `needs` is a JSON array.
     pub keys: Vec<String>,
     /// JSON objects from the pointer of each placeholder to a job's ID, or to `{"outcome": ID}`.
     pub inputs: Vec<String>,

@@ -76,8 +76,10 @@ impl Dialect {
     pub(super) fn constant_options(&self, names: &[&str]) -> String {
         let argument = |name: &&str| match (self.language, *name) {
             (Language::Python, "after") => "after=None".to_owned(),
+            (Language::Python, "needs") => "needs=[...]".to_owned(),
             (Language::Python, name) => format!("{}=\"...\"", self.option(name)),
             (Language::Node, "after") => "after: []".to_owned(),
+            (Language::Node, "needs") => "needs: [...]".to_owned(),
             (Language::Node, name) => format!("{}: \"...\"", self.option(name)),
         };
         let arguments = names.iter().map(argument).collect::<Vec<_>>().join(", ");

@@ -1,7 +1,8 @@
 //! The options of a task as an SDK gives them, and their conversion to [`TaskOptions`].
 //!
 //! The values are those of the API table, with three additions. `true` stands for a function that
-//! computes a key. `"inf"` stands for infinity. `false` as `keep_result_ms` keeps no result.
+//! computes a key or `needs`. `"inf"` stands for infinity. `false` as `keep_result_ms` keeps no
+//! result.
 
 use pinfold_client::Error;
 use serde_json::{Map, Value};
@@ -58,7 +59,7 @@ impl Given {
     }
 
     pub(super) fn is_function(&self, name: &str) -> bool {
-        is_key(name) && self.get(name) == Some(&Value::Bool(true))
+        (is_key(name) || name == "needs") && self.get(name) == Some(&Value::Bool(true))
     }
 
     /// Returns the options that are functions, in the order of their names.
@@ -98,7 +99,7 @@ impl Given {
     }
 }
 
-/// Returns `true` for the options that can be functions of a call's arguments.
+/// Returns `true` for the options whose value is a key.
 fn is_key(name: &str) -> bool {
     name == "key" || name.ends_with("_key")
 }
@@ -111,6 +112,7 @@ fn convert(name: &str, value: &Value, dialect: &Dialect) -> Result<Value, String
     };
     match (name, value) {
         (_, Value::Bool(true)) if is_key(name) => Ok(PLACEHOLDER.into()),
+        ("needs", Value::Bool(true)) => Ok(Value::Array(Vec::new())),
         ("max_attempts", _) if value == "inf" => Ok(UNLIMITED_ATTEMPTS.into()),
         ("keep_result_ms", _) if value == "inf" => Ok(FOREVER_MS.into()),
         // A stored 0 means the App's period.

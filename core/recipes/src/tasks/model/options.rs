@@ -258,6 +258,12 @@ impl TaskOptions {
             "key" => Ok(self.key(key)),
             "limit_key" => Ok(self.limit_key(key)),
             "fairness_key" => Ok(self.fairness_key(key)),
+            "needs" => match serde_json::from_str::<Vec<String>>(&key) {
+                Ok(needs) => Ok(self.needs(needs)),
+                Err(_) => Err(invalid_argument(format!(
+                    "the needs function returned {key}, but must return a list of strings"
+                ))),
+            },
             _ => Err(invalid_argument(format!("{option} cannot be a function"))),
         }
     }

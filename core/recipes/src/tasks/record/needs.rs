@@ -32,6 +32,12 @@ pub(crate) fn function_ability(name: &str) -> String {
     format!("{name}{FUNCTION_SUFFIX}")
 }
 
+/// Returns `true` if `entry` has the form of a function, a limit or links.
+pub(crate) fn is_reserved(entry: &str) -> bool {
+    let has_object = |prefix| entry.strip_prefix(prefix).is_some_and(|json| json.starts_with('{'));
+    entry.ends_with(FUNCTION_SUFFIX) || has_object(LIMIT_PREFIX) || has_object(LINKS_PREFIX)
+}
+
 /// Separates the names of functions from the other abilities of a worker.
 pub(crate) fn split_functions(list: &[String]) -> (Vec<&str>, Vec<&str>) {
     let functions = list.iter().filter_map(|item| item.strip_suffix(FUNCTION_SUFFIX));

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::base::events::EventQueue;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{Cause, ExclusiveSlots, TaskHead};
+use crate::tasks::record::{Cause, ExclusiveSlots, TaskHead, TaskId};
 use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::recent_results::RecentResults;
@@ -38,7 +38,7 @@ pub(crate) struct HeldTasks {
     /// Signals that tasks have been interrupted.
     pub(crate) interrupted: Notify,
     /// The table's usable capacity. This also signals when the table has surplus tasks, and when
-    /// its prefetch depth or its lingering handlers change.
+    /// its prefetch depth, its lingering handlers or its abilities change.
     pub(crate) usable: watch::Sender<u32>,
     /// Whether the application runs each suspect in a process of its own.
     pub(crate) isolates: AtomicBool,
@@ -129,7 +129,9 @@ impl HeldTasks {
     pub(crate) fn apply<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
         let mut table = self.lock();
         let advertised = |table: &TaskTable| {
-            (table.usable_capacity(), table.prefetch_depth(), table.lingering_tasks().count())
+            let lingering = table.lingering_tasks().count();
+            let abilities = table.provisions().revision();
+            (table.usable_capacity(), table.prefetch_depth(), lingering, abilities)
         };
         let before = advertised(&table);
         let was_watched = table.is_watched();
@@ -157,13 +159,24 @@ impl HeldTasks {
         settle: impl Fn(&TaskHead) -> Option<Settlement>,
     ) -> usize {
         let interrupted = self.update(|table| table.interrupt(settle));
+        let count = interrupted.len();
+        self.report_interruption(events, reason, interrupted);
+        count
+    }
+
+    /// Reports interrupted tasks as revoked, and has each settled once its handler has returned.
+    pub(super) fn report_interruption(
+        &self,
+        events: &EventQueue<WorkerEvent>,
+        reason: &str,
+        interrupted: Vec<(TaskId, i64)>,
+    ) {
         self.interrupted.notify_one();
-        for (task, token) in interrupted.iter().cloned() {
+        for (task, token) in interrupted {
             let cause = Cause::Vanished;
             let reason = reason.to_owned();
             events.push(WorkerEvent::Revoked { task, token, cause, reason });
         }
-        interrupted.len()
     }
 
     /// Calls `take` after every change until it returns a value. This method is cancel safe.

@@ -12,6 +12,7 @@ use crate::checks::payload::{Serial, last_u64};
 use crate::checks::recipes::exactly_once::ExactlyOnce;
 use crate::checks::recipes::jobs::JOBS;
 use crate::checks::recipes::schedules::SCHEDULED;
+use crate::checks::recipes::shards::ROUTED;
 use crate::checks::recipes::submits::SUBMITS;
 
 /// The root of the task queue that runs out of room. Retention deletes its finished tasks.
@@ -41,7 +42,7 @@ fn parse(path: &str) -> Option<(String, Stage)> {
         "dead" => (grandparent, Stage::DeadLetters),
         _ => (grandparent.strip_suffix("/assign")?, Stage::Assigned),
     };
-    (is_task && ![SCHEDULED, JOBS, SUBMITS].contains(&root))
+    (is_task && ![SCHEDULED, JOBS, SUBMITS, ROUTED].contains(&root))
         .then(|| (format!("{root}/{task}"), stage))
 }
 

@@ -123,6 +123,10 @@ impl HostHandle {
                 table.resume(task, token);
             }
 
+            let is_failure = matches!(settlement, Settlement::Failed(_));
+            let excused = is_failure.then(|| table.excuse_failure(task, token)).flatten();
+            let settlement = excused.unwrap_or(settlement);
+
             // The handler has returned, so its slot is freed even if the task has been revoked.
             table.free_slot(task, token);
             let Some((held_task, client)) = table.begin_settlement(task, token) else {

@@ -57,7 +57,7 @@ impl TaskTable {
         self.interrupt_task(task, Settlement::Returned, ReturnReason::Cancelled)
     }
 
-    fn interrupt_task(
+    pub(super) fn interrupt_task(
         &mut self,
         task: &TaskId,
         settlement: Settlement,

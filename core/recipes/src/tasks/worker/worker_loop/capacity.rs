@@ -1,4 +1,4 @@
-//! Keeps the capacity and the lingering handlers in the worker's registration up to date.
+//! Keeps the capacity, the abilities and the lingering handlers in the registration up to date.
 
 use std::sync::atomic::Ordering;
 
@@ -86,6 +86,8 @@ impl WorkerLoop {
     }
 
     pub(super) fn head(&self, capacity: u32) -> WorkerHead {
+        let mut head = self.options.head(capacity);
+        self.held_tasks.read(|table| head.abilities.extend(table.provisions().listed().cloned()));
         WorkerHead {
             prefetch: self.held_tasks.read(TaskTable::prefetch_depth),
             lingering_keys: self.held_tasks.lingering_keys(),
@@ -97,7 +99,7 @@ impl WorkerLoop {
             handles_marks: self.held_tasks.outlasts_outages.load(Ordering::Relaxed),
             isolates: self.held_tasks.isolates.load(Ordering::Relaxed),
             exclusive_slots: self.held_tasks.exclusive.borrow().clone(),
-            ..self.options.head(capacity)
+            ..head
         }
     }
 }

@@ -351,6 +351,10 @@ internal suspend fun Session.treeEnsure(path: String) {
     call("tree_ensure", value(path))
 }
 
+internal suspend fun Session.treePut(path: String, data: ByteArray) {
+    call("tree_put", value(path), value(data))
+}
+
 internal suspend fun Session.treeDelete(path: String) {
     call("tree_delete", value(path))
 }
