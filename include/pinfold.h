@@ -1598,7 +1598,7 @@ pinfold_json_t *pinfold_attempt_result(pinfold_attempt_t *attempt);
  *
  * - `/id`, `/name`: The ID of the job and the name of its task.
  * - `/attempt`, `/max_attempts`: The attempt number, starting at 1, and its limit.
- * - `/token`: The fencing token, which increases each time the job is assigned to a worker.
+ * - `/token`: The fencing token, which increases with each assignment. Other jobs can share it.
  * - `/metadata/NAME`: The string that the submit option `metadata` has set under that name.
  * - `/submitted_at_ms`: The time of submission, in milliseconds since the Unix epoch.
  */

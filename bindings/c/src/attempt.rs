@@ -285,7 +285,7 @@ pub extern "C" fn pinfold_attempt_result(attempt: *mut pinfold_attempt_t) -> *mu
 ///
 /// - `/id`, `/name`: The ID of the job and the name of its task.
 /// - `/attempt`, `/max_attempts`: The attempt number, starting at 1, and its limit.
-/// - `/token`: The fencing token, which increases each time the job is assigned to a worker.
+/// - `/token`: The fencing token, which increases with each assignment. Other jobs can share it.
 /// - `/metadata/NAME`: The string that the submit option `metadata` has set under that name.
 /// - `/submitted_at_ms`: The time of submission, in milliseconds since the Unix epoch.
 #[unsafe(no_mangle)]

@@ -16,7 +16,7 @@ export interface RunningTask {
   readonly name: string;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** The fencing token, which increases each time the job is assigned. */
+  /** The fencing token, which increases with each assignment. Other jobs can share it. */
   readonly token: bigint;
   /**
    * Aborts when the job is cancelled, exceeds its time limit or goes to another worker. The result

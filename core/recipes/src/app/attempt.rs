@@ -48,7 +48,7 @@ impl<S> Attempt<S> {
         self.run.assignment.attempt
     }
 
-    /// Returns the fencing token, which increases each time the job is assigned to a worker.
+    /// Returns the fencing token, which increases with each assignment. Other jobs can share it.
     pub fn token(&self) -> i64 {
         self.run.assignment.token
     }

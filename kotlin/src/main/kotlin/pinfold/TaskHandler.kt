@@ -47,7 +47,7 @@ public class Assignment internal constructor(
     /** The attempt number, starting at 1. */
     public val attempt: Int = event.attempt
 
-    /** The fencing token, which increases each time the task is assigned or claimed. */
+    /** The fencing token, which increases with each assignment. Other tasks can share it. */
     public val token: Long = event.token
 
     /** The name of the task's handler, or empty if the task is unnamed. */

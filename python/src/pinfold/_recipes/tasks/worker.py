@@ -230,7 +230,7 @@ class Assignment(JsonPayload):
         self.attempt = event.attempt
         """The attempt number, starting at 1."""
         self.token = event.token
-        """The fencing token, which increases each time the task is assigned or claimed."""
+        """The fencing token, which increases with each assignment. Other tasks can share it."""
         self.name = event.item
         """The name of the task's handler, or an empty string if the task is unnamed."""
         self.reason: str | None = None
