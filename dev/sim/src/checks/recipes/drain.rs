@@ -3,13 +3,13 @@
 //! - In a run without faults, tasks are assigned in the order of their IDs, although the server
 //!   rejects some multis.
 //! - A start record covers only tasks that the worker's application has received. Any other would
-//!   lose an attempt in a crash without having run.
+//!   lose an attempt in a crash without having run, unless it has been cancelled.
 
 use std::collections::BTreeSet;
 
 use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 
-use super::assignments::{AssignmentId, read_head};
+use super::assignments::{AssignmentId, is_marked, read_head};
 use super::caches::children;
 
 /// The root of the task queue whose tasks arrive in bursts.
@@ -65,7 +65,11 @@ impl DrainChecks {
         let through = record["through"].as_i64().unwrap_or_default();
         let except = record["except"].as_array().map_or(&[][..], Vec::as_slice);
         for task in children(state, path) {
-            let token = state.exists(&format!("{path}/{task}"), &[]).map_or(0, |stat| stat.czxid);
+            let assignment = format!("{path}/{task}");
+            if read_head(state, &assignment).is_some_and(|head| is_marked(&head)) {
+                continue;
+            }
+            let token = state.exists(&assignment, &[]).map_or(0, |stat| stat.czxid);
             let is_after_last = record["last"].as_str().is_some_and(|last| last < task.as_str());
             let is_reached = token < through || (token == through && !is_after_last);
             let is_covered = is_reached && !except.iter().any(|other| *other == *task);
