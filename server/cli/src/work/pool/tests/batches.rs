@@ -29,15 +29,15 @@ impl Scene {
     }
 }
 
-/// Returns a pool whose only child has received a full batch, and is running its task 50.
+/// Returns a pool whose only child has received a full batch, and is running its task 10.
 fn in_the_middle_of_a_batch() -> Scene {
     let mut scene = Scene::new(settings(1, 1));
     assert_eq!(scene.offer_all(1..=FULL, "sync"), each("Start", 1..=FULL));
-    for task in 1..50 {
+    for task in 1..10 {
         scene.call(task);
         assert_eq!(scene.answer(task), [format!("Done t-{task}")]);
     }
-    scene.call(50);
+    scene.call(10);
     scene
 }
 
@@ -89,8 +89,8 @@ fn batch_ends_with_the_last_task_of_a_child() {
 fn crash_in_a_batch_fails_only_the_running_task() {
     let mut commands = in_the_middle_of_a_batch().crash(1);
     assert_eq!(commands.pop().unwrap(), "Spawn");
-    assert_eq!(commands[..2], ["Suspect t-50", "Failed t-50"]);
-    assert_eq!(commands[2..], each("Release", 51..=FULL));
+    assert_eq!(commands[..2], ["Suspect t-10", "Failed t-10"]);
+    assert_eq!(commands[2..], each("Release", 11..=FULL));
 }
 
 #[test]
@@ -98,19 +98,19 @@ fn slow_task_in_a_batch_loses_the_rest_at_their_deadline() {
     let mut scene = in_the_middle_of_a_batch();
     assert_eq!(scene.wait(HANDOVER_TIMEOUT), ["CatchUp(1)"]);
     scene.pool.on_caught_up(1, scene.now);
-    assert_eq!(scene.plan(), each("Release", 51..=FULL));
-    assert_eq!(scene.answer(50), ["Done t-50"]);
+    assert_eq!(scene.plan(), each("Release", 11..=FULL));
+    assert_eq!(scene.answer(10), ["Done t-10"]);
 }
 
 #[test]
 fn cancellation_in_a_batch_spares_the_other_tasks() {
     let mut scene = in_the_middle_of_a_batch();
-    assert_eq!(scene.revoke(51, Cause::Cancelled), ["Cancel t-51 3s"]);
-    assert_eq!(scene.answer(50), ["Done t-50"]);
+    assert_eq!(scene.revoke(11, Cause::Cancelled), ["Cancel t-11 3s"]);
+    assert_eq!(scene.answer(10), ["Done t-10"]);
     assert_eq!(scene.offer_all(1_000..=1_001, "sync"), NOTHING);
-    assert_eq!(scene.obey(51), ["FreeSlot t-51", "Start t-1000", "Start t-1001"]);
-    scene.call(52);
-    assert_eq!(scene.answer(52), ["Done t-52"]);
+    assert_eq!(scene.obey(11), ["FreeSlot t-11", "Start t-1000", "Start t-1001"]);
+    scene.call(12);
+    assert_eq!(scene.answer(12), ["Done t-12"]);
 }
 
 #[test]
@@ -118,19 +118,19 @@ fn stop_in_a_batch_finishes_the_running_task_and_withdraws_the_rest() {
     let mut scene = in_the_middle_of_a_batch();
     scene.pool.on_signal(scene.now);
     assert_eq!(scene.plan(), ["Resign"]);
-    assert_eq!(scene.answer(50), ["Done t-50"]);
-    let mut commands: Vec<_> = (51..=FULL).flat_map(|task| scene.obey(task)).collect();
+    assert_eq!(scene.answer(10), ["Done t-10"]);
+    let mut commands: Vec<_> = (11..=FULL).flat_map(|task| scene.obey(task)).collect();
     assert_eq!(commands.pop().unwrap(), "Close(1)");
-    assert_eq!(commands, each("Release", 51..=FULL));
+    assert_eq!(commands, each("Release", 11..=FULL));
 }
 
 #[test]
 fn lost_session_in_a_batch_ends_only_the_running_attempt() {
     let mut scene = in_the_middle_of_a_batch();
-    for task in 50..=FULL {
+    for task in 10..=FULL {
         assert_eq!(scene.revoke(task, Cause::Vanished), [format!("Cancel t-{task} 500ms")]);
     }
-    assert_eq!(scene.obey(50), ["Revoked t-50"]);
-    let commands: Vec<_> = (51..=FULL).flat_map(|task| scene.obey(task)).collect();
-    assert_eq!(commands, each("FreeSlot", 51..=FULL));
+    assert_eq!(scene.obey(10), ["Revoked t-10"]);
+    let commands: Vec<_> = (11..=FULL).flat_map(|task| scene.obey(task)).collect();
+    assert_eq!(commands, each("FreeSlot", 11..=FULL));
 }
