@@ -167,7 +167,7 @@ static pinfold_status_t disown(const pinfold_json_t *command)
     TRY(pinfold_partitioner_stop(owner.client, owner.group));
     if (pinfold_json_kind(command, "/args/is_lost") != PINFOLD_JSON_TRUTH) return PINFOLD_OK;
     snprintf(claim, sizeof claim, "%s/claims/item", owner.group);
-    return pinfold_delete(owner.client, claim, PINFOLD_ANY_VERSION, PINFOLD_FOREVER, NULL);
+    return pinfold_client_delete(owner.client, claim, PINFOLD_ANY_VERSION, PINFOLD_FOREVER, NULL);
 }
 
 static pinfold_status_t describe_owner(pinfold_json_t *reply)
@@ -346,7 +346,10 @@ static pinfold_status_t call(const pinfold_json_t *command, pinfold_json_t *repl
     if (strcmp(op, "submit") == 0) return submit(command, reply);
     if (strcmp(op, "submit_many") == 0) return submit_many(command, reply);
     if (strcmp(op, "stop") == 0) return stop(), PINFOLD_OK;
-    if (strcmp(op, "repair") == 0) return is_repaired = 1, PINFOLD_OK;
+    if (strcmp(op, "repair") == 0) {
+        is_repaired = 1;
+        return PINFOLD_OK;
+    }
     if (strcmp(op, "own") == 0) return own(command);
     if (strcmp(op, "disown") == 0) return disown(command);
     if (strcmp(op, "owned") == 0) return describe_owner(reply);
