@@ -9,7 +9,7 @@ const { App, Client, DoubleBarrier, Lock, Queue } = createRequire(import.meta.ur
 const POLL_MS = 10;
 
 // Like the other systems' workers, this one does not log the jobs that fail.
-process.env.PINFOLD_LOG = "error";
+process.removeAllListeners("warning");
 const client = await Client.connect(address);
 
 /** @type {(texts: string[]) => string[][]} */
