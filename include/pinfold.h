@@ -3482,8 +3482,9 @@ pinfold_status_t pinfold_submit_options_init(pinfold_submit_options_t *options, 
  * =============================================================================================== */
 
 /**
- * Joins the election and waits until this client becomes the leader. If leadership is lost, the
- * returned handle emits a `leadership_lost` event before the server can expire the session.
+ * Joins the election and waits until this client becomes the leader. Cancelling the call
+ * withdraws the candidate. If leadership is lost, the returned handle emits a `leadership_lost`
+ * event before the server can expire the session.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
@@ -3786,8 +3787,9 @@ pinfold_status_t pinfold_election_ignore_async(pinfold_client_t *client,
 
 /**
  * Acquires an exclusive lock. Waiting clients acquire the lock in request order, and the lock is
- * not reentrant. If the lock is lost, the returned handle emits a `lost` event before the server
- * can expire the session. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
+ * not reentrant. Cancelling the call removes this client from the queue. If the lock is lost, the
+ * returned handle emits a `lost` event before the server can expire the session. Fails with
+ * `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
@@ -3832,8 +3834,9 @@ pinfold_status_t pinfold_lock_acquire_async(pinfold_client_t *client,
 
 /**
  * Acquires an exclusive lock. Waiting clients acquire the lock in request order, and the lock is
- * not reentrant. If the lock is lost, the returned handle emits a `lost` event before the server
- * can expire the session. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
+ * not reentrant. Cancelling the call removes this client from the queue. If the lock is lost, the
+ * returned handle emits a `lost` event before the server can expire the session. Fails with
+ * `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
@@ -4181,7 +4184,8 @@ pinfold_status_t pinfold_semaphore_participants_async(pinfold_client_t *client,
  * Applies a list of operations atomically, but only if this client still holds the lock, permit
  * or leadership. The ownership check is part of the same multi. The call fails with
  * `PINFOLD_ERR_CLAIM_LOST` if the hold was lost, and with `PINFOLD_ERR_INVALID_HANDLE` if it was
- * released.
+ * released. A write that fails in an outage is not repeated, and the outcome of its error says
+ * whether it may have been applied.
  *
  * - `recipe`: The handle of the running recipe.
  * - `ops`: The operations to apply, in order.
@@ -4349,8 +4353,8 @@ pinfold_status_t pinfold_barrier_wait_async(pinfold_client_t *client,
 
 /**
  * Enters a double barrier and waits until `members` clients have entered. These clients form one
- * round. The returned handle emits a `lost` event if the other clients may consider this client
- * to have left.
+ * round. If the call is cancelled, this client no longer counts as having entered. The returned
+ * handle emits a `lost` event if the other clients may consider this client to have left.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `members`: The number of clients in a round. Must be at least 1, and all clients must use the
@@ -4540,9 +4544,9 @@ pinfold_status_t pinfold_counter_compare_and_set_async(pinfold_client_t *client,
  * =============================================================================================== */
 
 /**
- * Joins a group. The membership lasts until the client leaves or its session ends, in which case
- * the returned handle emits a `lost` event. If another member has the same ID, the call waits
- * until that member is gone, even if it belongs to this client.
+ * Joins a group. The membership lasts until the client leaves or its session ends. If the
+ * membership is lost, the returned handle emits a `lost` event. If another member has the same
+ * ID, the call waits until that member is gone, even if it belongs to this client.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `id`: The ID of this member, which must be unique within the group.
@@ -4585,7 +4589,7 @@ pinfold_status_t pinfold_group_join_async(pinfold_client_t *client,
 
 /**
  * Replaces the data of this member. Calls that wait for an earlier one share one write of the
- * newest data.
+ * newest data. Fails with `PINFOLD_ERR_CLAIM_LOST` if the membership has been lost.
  *
  * - `recipe`: The handle of the running recipe.
  * - `data`: The new data, which other clients can read. NULL with length 0 means empty data.
@@ -5658,8 +5662,9 @@ pinfold_status_t pinfold_locking_queue_put_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /**
- * Adds several items of the same priority, in order. The items are written in atomic batches, as
- * in `queue_put_many`.
+ * Adds several items of the same priority, in order. The items are written in consecutive batches
+ * of up to 128 items and 500,000 bytes. Each batch is atomic, so a failed call may have added the
+ * earlier batches.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `items`: The items to add, each up to 1,000,000 bytes. NULL with count 0 means an empty list.
@@ -5736,8 +5741,8 @@ pinfold_status_t pinfold_locking_queue_consume_async(pinfold_client_t *client,
 
 /**
  * Deletes a consumed item and applies `ops` in the same atomic multi. If the server rejects the
- * multi, the item is returned to the queue. The handle is invalid after this call, whether or not
- * the call succeeds.
+ * multi, the item is returned to the queue. Fails with `PINFOLD_ERR_CLAIM_LOST` if this client
+ * has lost the item. The handle is invalid after this call, whether or not the call succeeds.
  *
  * - `recipe`: The handle of the running recipe.
  * - `ops`: Additional operations to apply, in order. May be NULL.
@@ -5823,7 +5828,8 @@ pinfold_status_t pinfold_locking_queue_length_async(pinfold_client_t *client,
 
 /**
  * Submits a job and returns its ID. A lost response never causes a duplicate. If the call cannot
- * tell whether it created the job, the outcome of its error is maybe applied.
+ * tell whether it created the job, the outcome of its error says that the write may have been
+ * applied.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `payload`: The payload of the job, up to 1,000,000 bytes. NULL with length 0 means empty
@@ -5975,7 +5981,8 @@ pinfold_status_t pinfold_task_queue_result_async(pinfold_client_t *client,
 /**
  * Starts watching for finished jobs. The returned handle emits an event for each existing result
  * and dead letter, and then for each new one. It reads only a limited number of results ahead of
- * the application. If the watch fails, the handle emits `session_lost` and ends.
+ * the application, and misses a result that is deleted before it is read. If the watch fails, the
+ * handle emits `session_lost` and ends.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `listener`: Receives the events of the returned handle. Must not be NULL.
@@ -6456,8 +6463,8 @@ pinfold_status_t pinfold_task_queue_metrics_async(pinfold_client_t *client,
  * Returns the dead letters of a task queue, oldest job first.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `after`: A job ID for pagination. Only dead letters of later jobs are returned. If empty, the
- *   list starts at the oldest job.
+ * - `after`: The ID of the last job of the previous page. Only dead letters of later jobs are
+ *   returned. If empty, the list starts at the oldest job.
  * - `limit`: The maximum number of dead letters to return.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_item_count`,
@@ -6531,7 +6538,7 @@ pinfold_status_t pinfold_task_queue_dead_letters_of_async(pinfold_client_t *clie
 
 /**
  * Resubmits a dead letter as a new job and returns the new job's ID. The dead letter is deleted
- * in the same multi.
+ * in the same multi. Fails with `PINFOLD_ERR_NO_NODE` if the job has no dead letter.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `task`: The ID of the job.
@@ -6565,7 +6572,8 @@ pinfold_status_t pinfold_task_queue_replay_async(pinfold_client_t *client,
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `causes`: The causes to select: `failed`, `vanished`, `deadline`, `cancelled` or
- *   `unreadable`. If empty, all dead letters are replayed. NULL with count 0 means an empty list.
+ *   `unreadable`. If empty, all dead letters are replayed, including those of cancelled jobs.
+ *   NULL with count 0 means an empty list.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_path_count` and
  *   `pinfold_reply_path_at`.
@@ -6686,9 +6694,10 @@ pinfold_status_t pinfold_task_queue_forget_dead_async(pinfold_client_t *client,
 
 /**
  * Adds a schedule that is timed by either `cron` or `every_ms`. The leading master submits one
- * job each time the schedule is due. Adding an identical schedule again has no effect, and a
- * different definition replaces the existing schedule of that name. Scheduled jobs cannot use the
- * `delay_ms`, `not_before_ms` or `key` options.
+ * job each time the schedule is due. Adding an identical schedule again has no effect, so a
+ * program can add its schedules each time it starts. A different definition replaces the existing
+ * schedule of that name. Scheduled jobs cannot use the `delay_ms`, `not_before_ms` or `key`
+ * options.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.
@@ -6897,7 +6906,8 @@ pinfold_status_t pinfold_schedule_remove_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /**
- * Pauses a schedule. The master submits no jobs for the schedule until it is resumed.
+ * Pauses a schedule. The master submits no jobs for the schedule until it is resumed. Fails with
+ * `PINFOLD_ERR_NO_NODE` if the schedule does not exist.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.
@@ -6927,7 +6937,8 @@ pinfold_status_t pinfold_schedule_pause_async(pinfold_client_t *client,
                                               pinfold_destroy_fn destroy);
 
 /**
- * Resumes a paused schedule. Runs that were due during the pause are skipped.
+ * Resumes a paused schedule. Runs that were due during the pause are skipped. Fails with
+ * `PINFOLD_ERR_NO_NODE` if the schedule does not exist.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.
@@ -6958,7 +6969,7 @@ pinfold_status_t pinfold_schedule_resume_async(pinfold_client_t *client,
 
 /**
  * Submits the schedule's job immediately, in addition to the regular runs, and returns the job's
- * ID.
+ * ID. Fails with `PINFOLD_ERR_NO_NODE` if the schedule does not exist.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.
@@ -7036,7 +7047,8 @@ pinfold_status_t pinfold_task_queue_claim_async(pinfold_client_t *client,
                                                 pinfold_destroy_fn destroy);
 
 /**
- * Commits the result of a claimed job. A job's result is committed at most once.
+ * Commits the result of a claimed job. A job's result is committed at most once. Fails with
+ * `PINFOLD_ERR_CLAIM_LOST` if this client has lost the job.
  *
  * - `recipe`: The handle of the running recipe.
  * - `result`: The result of the job, up to 1,000,000 bytes. NULL with length 0 means empty data.
@@ -7170,7 +7182,8 @@ pinfold_status_t pinfold_claim_release_async(pinfold_client_t *client,
 
 /**
  * Reports progress on a claimed job. Frequent reports are coalesced, and only the newest one is
- * written.
+ * written. Fails with `PINFOLD_ERR_CLAIM_LOST` if this client has lost the job, in which case the
+ * caller should stop working on it.
  *
  * - `recipe`: The handle of the running recipe.
  * - `data`: Application-defined progress data, up to 16 KiB. NULL with length 0 means empty data.

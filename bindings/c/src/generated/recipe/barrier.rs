@@ -170,8 +170,8 @@ pub extern "C" fn pinfold_barrier_wait_async(
 }
 
 /// Enters a double barrier and waits until `members` clients have entered. These clients form one
-/// round. The returned handle emits a `lost` event if the other clients may consider this client
-/// to have left.
+/// round. If the call is cancelled, this client no longer counts as having entered. The returned
+/// handle emits a `lost` event if the other clients may consider this client to have left.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `members`: The number of clients in a round. Must be at least 1, and all clients must use the

@@ -85,7 +85,8 @@ pub extern "C" fn pinfold_task_queue_claim_async(
     })
 }
 
-/// Commits the result of a claimed job. A job's result is committed at most once.
+/// Commits the result of a claimed job. A job's result is committed at most once. Fails with
+/// `PINFOLD_ERR_CLAIM_LOST` if this client has lost the job.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `result`: The result of the job, up to 1,000,000 bytes. NULL with length 0 means empty data.
@@ -309,7 +310,8 @@ pub extern "C" fn pinfold_claim_release_async(
 }
 
 /// Reports progress on a claimed job. Frequent reports are coalesced, and only the newest one is
-/// written.
+/// written. Fails with `PINFOLD_ERR_CLAIM_LOST` if this client has lost the job, in which case the
+/// caller should stop working on it.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `data`: Application-defined progress data, up to 16 KiB. NULL with length 0 means empty data.

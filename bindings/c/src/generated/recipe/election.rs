@@ -13,8 +13,9 @@ use pinfold_glue::Op;
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
 
-/// Joins the election and waits until this client becomes the leader. If leadership is lost, the
-/// returned handle emits a `leadership_lost` event before the server can expire the session.
+/// Joins the election and waits until this client becomes the leader. Cancelling the call
+/// withdraws the candidate. If leadership is lost, the returned handle emits a `leadership_lost`
+/// event before the server can expire the session.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `data`: Data that other clients can read while this client is waiting or is the holder. NULL

@@ -13,9 +13,9 @@ use pinfold_glue::Op;
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
 
-/// Joins a group. The membership lasts until the client leaves or its session ends, in which case
-/// the returned handle emits a `lost` event. If another member has the same ID, the call waits
-/// until that member is gone, even if it belongs to this client.
+/// Joins a group. The membership lasts until the client leaves or its session ends. If the
+/// membership is lost, the returned handle emits a `lost` event. If another member has the same
+/// ID, the call waits until that member is gone, even if it belongs to this client.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `id`: The ID of this member, which must be unique within the group.
@@ -87,7 +87,7 @@ pub extern "C" fn pinfold_group_join_async(
 }
 
 /// Replaces the data of this member. Calls that wait for an earlier one share one write of the
-/// newest data.
+/// newest data. Fails with `PINFOLD_ERR_CLAIM_LOST` if the membership has been lost.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `data`: The new data, which other clients can read. NULL with length 0 means empty data.

@@ -15,8 +15,9 @@ use std::ffi::c_void;
 use std::mem::MaybeUninit;
 
 /// Acquires an exclusive lock. Waiting clients acquire the lock in request order, and the lock is
-/// not reentrant. If the lock is lost, the returned handle emits a `lost` event before the server
-/// can expire the session. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
+/// not reentrant. Cancelling the call removes this client from the queue. If the lock is lost, the
+/// returned handle emits a `lost` event before the server can expire the session. Fails with
+/// `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
@@ -90,8 +91,9 @@ pub extern "C" fn pinfold_lock_acquire_async(
 }
 
 /// Acquires an exclusive lock. Waiting clients acquire the lock in request order, and the lock is
-/// not reentrant. If the lock is lost, the returned handle emits a `lost` event before the server
-/// can expire the session. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
+/// not reentrant. Cancelling the call removes this client from the queue. If the lock is lost, the
+/// returned handle emits a `lost` event before the server can expire the session. Fails with
+/// `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `data`: Data that other clients can read while this client is waiting or is the holder. NULL
@@ -651,7 +653,8 @@ pub extern "C" fn pinfold_semaphore_participants_async(
 /// Applies a list of operations atomically, but only if this client still holds the lock, permit
 /// or leadership. The ownership check is part of the same multi. The call fails with
 /// `PINFOLD_ERR_CLAIM_LOST` if the hold was lost, and with `PINFOLD_ERR_INVALID_HANDLE` if it was
-/// released.
+/// released. A write that fails in an outage is not repeated, and the outcome of its error says
+/// whether it may have been applied.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `ops`: The operations to apply, in order.

@@ -78,8 +78,9 @@ pub extern "C" fn pinfold_locking_queue_put_async(
     })
 }
 
-/// Adds several items of the same priority, in order. The items are written in atomic batches, as
-/// in `queue_put_many`.
+/// Adds several items of the same priority, in order. The items are written in consecutive batches
+/// of up to 128 items and 500,000 bytes. Each batch is atomic, so a failed call may have added the
+/// earlier batches.
 ///
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
 /// - `items`: The items to add, each up to 1,000,000 bytes. NULL with count 0 means an empty list.
@@ -202,8 +203,8 @@ pub extern "C" fn pinfold_locking_queue_consume_async(
 }
 
 /// Deletes a consumed item and applies `ops` in the same atomic multi. If the server rejects the
-/// multi, the item is returned to the queue. The handle is invalid after this call, whether or not
-/// the call succeeds.
+/// multi, the item is returned to the queue. Fails with `PINFOLD_ERR_CLAIM_LOST` if this client
+/// has lost the item. The handle is invalid after this call, whether or not the call succeeds.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `ops`: Additional operations to apply, in order. May be NULL.

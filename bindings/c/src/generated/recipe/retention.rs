@@ -15,8 +15,8 @@ use std::mem::MaybeUninit;
 /// Returns the dead letters of a task queue, oldest job first.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
-/// - `after`: A job ID for pagination. Only dead letters of later jobs are returned. If empty, the
-///   list starts at the oldest job.
+/// - `after`: The ID of the last job of the previous page. Only dead letters of later jobs are
+///   returned. If empty, the list starts at the oldest job.
 /// - `limit`: The maximum number of dead letters to return.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_item_count`,
@@ -128,7 +128,7 @@ pub extern "C" fn pinfold_task_queue_dead_letters_of_async(
 }
 
 /// Resubmits a dead letter as a new job and returns the new job's ID. The dead letter is deleted
-/// in the same multi.
+/// in the same multi. Fails with `PINFOLD_ERR_NO_NODE` if the job has no dead letter.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `task`: The ID of the job.
@@ -181,7 +181,8 @@ pub extern "C" fn pinfold_task_queue_replay_async(
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `causes`: The causes to select: `failed`, `vanished`, `deadline`, `cancelled` or
-///   `unreadable`. If empty, all dead letters are replayed. NULL with count 0 means an empty list.
+///   `unreadable`. If empty, all dead letters are replayed, including those of cancelled jobs.
+///   NULL with count 0 means an empty list.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_path_count` and
 ///   `pinfold_reply_path_at`.

@@ -13,9 +13,10 @@ use std::ffi::c_void;
 use std::mem::MaybeUninit;
 
 /// Adds a schedule that is timed by either `cron` or `every_ms`. The leading master submits one
-/// job each time the schedule is due. Adding an identical schedule again has no effect, and a
-/// different definition replaces the existing schedule of that name. Scheduled jobs cannot use the
-/// `delay_ms`, `not_before_ms` or `key` options.
+/// job each time the schedule is due. Adding an identical schedule again has no effect, so a
+/// program can add its schedules each time it starts. A different definition replaces the existing
+/// schedule of that name. Scheduled jobs cannot use the `delay_ms`, `not_before_ms` or `key`
+/// options.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `schedule`: The name of the schedule. It must not contain a slash.
@@ -349,7 +350,8 @@ pub extern "C" fn pinfold_schedule_remove_async(
     })
 }
 
-/// Pauses a schedule. The master submits no jobs for the schedule until it is resumed.
+/// Pauses a schedule. The master submits no jobs for the schedule until it is resumed. Fails with
+/// `PINFOLD_ERR_NO_NODE` if the schedule does not exist.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `schedule`: The name of the schedule. It must not contain a slash.
@@ -398,7 +400,8 @@ pub extern "C" fn pinfold_schedule_pause_async(
     })
 }
 
-/// Resumes a paused schedule. Runs that were due during the pause are skipped.
+/// Resumes a paused schedule. Runs that were due during the pause are skipped. Fails with
+/// `PINFOLD_ERR_NO_NODE` if the schedule does not exist.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `schedule`: The name of the schedule. It must not contain a slash.
@@ -448,7 +451,7 @@ pub extern "C" fn pinfold_schedule_resume_async(
 }
 
 /// Submits the schedule's job immediately, in addition to the regular runs, and returns the job's
-/// ID.
+/// ID. Fails with `PINFOLD_ERR_NO_NODE` if the schedule does not exist.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `schedule`: The name of the schedule. It must not contain a slash.

@@ -14,7 +14,8 @@ use std::ffi::c_void;
 use std::mem::MaybeUninit;
 
 /// Submits a job and returns its ID. A lost response never causes a duplicate. If the call cannot
-/// tell whether it created the job, the outcome of its error is maybe applied.
+/// tell whether it created the job, the outcome of its error says that the write may have been
+/// applied.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `payload`: The payload of the job, up to 1,000,000 bytes. NULL with length 0 means empty
@@ -256,7 +257,8 @@ pub extern "C" fn pinfold_task_queue_result_async(
 
 /// Starts watching for finished jobs. The returned handle emits an event for each existing result
 /// and dead letter, and then for each new one. It reads only a limited number of results ahead of
-/// the application. If the watch fails, the handle emits `session_lost` and ends.
+/// the application, and misses a result that is deleted before it is read. If the watch fails, the
+/// handle emits `session_lost` and ends.
 ///
 /// - `root`: The root znode of the task queue. It is created if it does not exist.
 /// - `listener`: Receives the events of the returned handle. Must not be NULL.

@@ -41,8 +41,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "double_barrier_enter",
         doc: "Enters a double barrier and waits until `members` clients have entered. These \
-              clients form one round. The returned handle emits a `lost` event if the other \
-              clients may consider this client to have left.",
+              clients form one round. If the call is cancelled, this client no longer counts as \
+              having entered. The returned handle emits a `lost` event if the other clients may \
+              consider this client to have left.",
         args: &[
             PATH,
             arg(

@@ -56,7 +56,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "claim_complete",
-        doc: "Commits the result of a claimed job. A job's result is committed at most once.",
+        doc: "Commits the result of a claimed job. A job's result is committed at most once. Fails \
+              with `CLAIM_LOST` if this client has lost the job.",
         args: &[RECIPE, RESULT],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
@@ -82,7 +83,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "claim_progress",
         doc: "Reports progress on a claimed job. Frequent reports are coalesced, and only the \
-              newest one is written.",
+              newest one is written. Fails with `CLAIM_LOST` if this client has lost the job, in \
+              which case the caller should stop working on it.",
         args: &[RECIPE, PROGRESS],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],

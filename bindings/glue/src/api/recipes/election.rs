@@ -22,9 +22,9 @@ pub(super) const PRIORITY: Arg = opt(
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "election_campaign",
-        doc: "Joins the election and waits until this client becomes the leader. If leadership is \
-              lost, the returned handle emits a `leadership_lost` event before the server can \
-              expire the session.",
+        doc: "Joins the election and waits until this client becomes the leader. Cancelling the \
+              call withdraws the candidate. If leadership is lost, the returned handle emits a \
+              `leadership_lost` event before the server can expire the session.",
         args: &[PATH, PARTICIPANT_DATA, LAYOUT, PRIORITY],
         result: "hold",
         errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],

@@ -5,9 +5,10 @@ use super::{Default, Kind, Operation, Ordering, PATH, RECIPE, WAIT_MS, arg, opt}
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "group_join",
-        doc: "Joins a group. The membership lasts until the client leaves or its session ends, in \
-              which case the returned handle emits a `lost` event. If another member has the same \
-              ID, the call waits until that member is gone, even if it belongs to this client.",
+        doc: "Joins a group. The membership lasts until the client leaves or its session ends. If \
+              the membership is lost, the returned handle emits a `lost` event. If another member \
+              has the same ID, the call waits until that member is gone, even if it belongs to \
+              this client.",
         args: &[
             PATH,
             arg("id", Kind::Text, "The ID of this member, which must be unique within the group."),
@@ -31,7 +32,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "group_update",
         doc: "Replaces the data of this member. Calls that wait for an earlier one share one write \
-              of the newest data.",
+              of the newest data. Fails with `CLAIM_LOST` if the membership has been lost.",
         args: &[RECIPE, arg("data", Kind::Bytes, "The new data, which other clients can read.")],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],

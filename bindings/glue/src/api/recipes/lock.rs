@@ -29,9 +29,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "lock_acquire",
         doc: "Acquires an exclusive lock. Waiting clients acquire the lock in request order, and \
-              the lock is not reentrant. If the lock is lost, the returned handle emits a `lost` \
-              event before the server can expire the session. Returns null if `wait_ms` elapses \
-              first.",
+              the lock is not reentrant. Cancelling the call removes this client from the queue. \
+              If the lock is lost, the returned handle emits a `lost` event before the server can \
+              expire the session. Returns null if `wait_ms` elapses first.",
         args: &[PATH, PARTICIPANT_DATA, LAYOUT, WAIT_MS, REMOVE_WHEN_EMPTY],
         result: "nullable_hold",
         errors: &["CLOSED", "CANCELLED"],
@@ -98,7 +98,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         doc: "Applies a list of operations atomically, but only if this client still holds the \
               lock, permit or leadership. The ownership check is part of the same multi. The call \
               fails with `CLAIM_LOST` if the hold was lost, and with `INVALID_HANDLE` if it was \
-              released.",
+              released. A write that fails in an outage is not repeated, and the outcome of its \
+              error says whether it may have been applied.",
         args: &[RECIPE, arg("ops", Kind::MultiOps, "The operations to apply, in order.")],
         result: "multi_results",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],

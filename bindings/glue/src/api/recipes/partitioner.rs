@@ -92,7 +92,13 @@ pub(super) static HOST_OPERATIONS: &[Operation] = &[
             ID,
             ITEMS,
             CAPACITY,
-            opt("even", Kind::Bool, Default::Bool(false), "Whether to ask for the even division."),
+            opt(
+                "even",
+                Kind::Bool,
+                Default::Bool(false),
+                "Whether each share is within one item of its exact proportion. This moves more \
+                 items, and has no effect unless every member has it.",
+            ),
             opt(
                 "for_run",
                 Kind::Bool,
@@ -100,7 +106,13 @@ pub(super) static HOST_OPERATIONS: &[Operation] = &[
                 "Whether the join is part of a run. It then waits through an outage, and continues \
                  after an expiry if the client has `renew_session`.",
             ),
-            opt("data", Kind::Bytes, Default::Empty, "The data that the member publishes."),
+            opt(
+                "data",
+                Kind::Bytes,
+                Default::Empty,
+                "What this member publishes, such as its address. `watch_owners` reports it with \
+                 each of the member's items.",
+            ),
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT", "SESSION_EXPIRED", "CLOSED", "CANCELLED"],

@@ -84,8 +84,9 @@ pub(super) static LOCKING_OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "locking_queue_put_many",
-        doc: "Adds several items of the same priority, in order. The items are written in atomic \
-              batches, as in `queue_put_many`.",
+        doc: "Adds several items of the same priority, in order. The items are written in \
+              consecutive batches of up to 128 items and 500,000 bytes. Each batch is atomic, so a \
+              failed call may have added the earlier batches.",
         args: &[PATH, ITEMS, PRIORITY],
         result: "done",
         errors: &["INVALID_ARGUMENT"],
@@ -107,8 +108,9 @@ pub(super) static LOCKING_OPERATIONS: &[Operation] = &[
     Operation {
         name: "locking_queue_complete",
         doc: "Deletes a consumed item and applies `ops` in the same atomic multi. If the server \
-              rejects the multi, the item is returned to the queue. The handle is invalid after \
-              this call, whether or not the call succeeds.",
+              rejects the multi, the item is returned to the queue. Fails with `CLAIM_LOST` if \
+              this client has lost the item. The handle is invalid after this call, whether or not \
+              the call succeeds.",
         args: &[
             RECIPE,
             opt("ops", Kind::MultiOps, Default::Empty, "Additional operations to apply, in order."),

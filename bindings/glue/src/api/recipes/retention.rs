@@ -15,8 +15,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
                 "after",
                 Kind::Text,
                 Default::Empty,
-                "A job ID for pagination. Only dead letters of later jobs are returned. If empty, \
-                 the list starts at the oldest job.",
+                "The ID of the last job of the previous page. Only dead letters of later jobs are \
+                 returned. If empty, the list starts at the oldest job.",
             ),
             opt(
                 "limit",
@@ -41,7 +41,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "task_queue_replay",
         doc: "Resubmits a dead letter as a new job and returns the new job's ID. The dead letter \
-              is deleted in the same multi.",
+              is deleted in the same multi. Fails with `NO_NODE` if the job has no dead letter.",
         args: &[ROOT, TASK],
         result: "task",
         errors: &["NO_NODE"],
@@ -58,7 +58,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
                 Kind::TextList,
                 Default::Empty,
                 "The causes to select: `failed`, `vanished`, `deadline`, `cancelled` or \
-                 `unreadable`. If empty, all dead letters are replayed.",
+                 `unreadable`. If empty, all dead letters are replayed, including those of \
+                 cancelled jobs.",
             ),
         ],
         result: "paths",

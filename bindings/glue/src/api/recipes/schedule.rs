@@ -44,8 +44,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
         name: "schedule_add",
         doc: "Adds a schedule that is timed by either `cron` or `every_ms`. The leading master \
               submits one job each time the schedule is due. Adding an identical schedule again \
-              has no effect, and a different definition replaces the existing schedule of that \
-              name. Scheduled jobs cannot use the `delay_ms`, `not_before_ms` or `key` options.",
+              has no effect, so a program can add its schedules each time it starts. A different \
+              definition replaces the existing schedule of that name. Scheduled jobs cannot use \
+              the `delay_ms`, `not_before_ms` or `key` options.",
         args: ADD_ARGS,
         result: "done",
         errors: &["INVALID_ARGUMENT"],
@@ -101,7 +102,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "schedule_pause",
-        doc: "Pauses a schedule. The master submits no jobs for the schedule until it is resumed.",
+        doc: "Pauses a schedule. The master submits no jobs for the schedule until it is resumed. \
+              Fails with `NO_NODE` if the schedule does not exist.",
         args: &[ROOT, SCHEDULE],
         result: "done",
         errors: &["NO_NODE"],
@@ -109,7 +111,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "schedule_resume",
-        doc: "Resumes a paused schedule. Runs that were due during the pause are skipped.",
+        doc: "Resumes a paused schedule. Runs that were due during the pause are skipped. Fails \
+              with `NO_NODE` if the schedule does not exist.",
         args: &[ROOT, SCHEDULE],
         result: "done",
         errors: &["NO_NODE"],
@@ -118,7 +121,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "schedule_run",
         doc: "Submits the schedule's job immediately, in addition to the regular runs, and returns \
-              the job's ID.",
+              the job's ID. Fails with `NO_NODE` if the schedule does not exist.",
         args: &[ROOT, SCHEDULE],
         result: "task",
         errors: &["NO_NODE"],

@@ -216,8 +216,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "task_queue_submit",
         doc: "Submits a job and returns its ID. A lost response never causes a duplicate. If the \
-              call cannot tell whether it created the job, the outcome of its error is maybe \
-              applied.",
+              call cannot tell whether it created the job, the outcome of its error says that the \
+              write may have been applied.",
         args: &with_options::<2, { 2 + SUBMIT_OPTIONS.len() }>([
             ROOT,
             arg("payload", Kind::Bytes, "The payload of the job, up to 1,000,000 bytes."),
@@ -268,8 +268,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         name: "task_queue_results",
         doc: "Starts watching for finished jobs. The returned handle emits an event for each \
               existing result and dead letter, and then for each new one. It reads only a limited \
-              number of results ahead of the application. If the watch fails, the handle emits \
-              `session_lost` and ends.",
+              number of results ahead of the application, and misses a result that is deleted \
+              before it is read. If the watch fails, the handle emits `session_lost` and ends.",
         args: &[ROOT],
         result: "recipe",
         errors: &[],
