@@ -8,11 +8,11 @@ import type { EventOf } from "./events";
 
 /** Events of a running recipe. */
 export interface RecipeEvents {
-  /** Everything that it tells, in the session's order; `ended` is the last. */
+  /** Every event of the recipe, in the session's order. The last one is `ended`. */
   event: [event: EventOf<RecipeEventKind>];
   /**
-   * A function that a master was given as its strategy threw this. Where nobody listens it is a
-   * warning of the process.
+   * The error that a master's strategy function has thrown. Without a listener, it becomes a
+   * process warning.
    */
   error: [error: unknown];
 }

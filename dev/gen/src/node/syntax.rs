@@ -1,4 +1,4 @@
-//! Formats TypeScript names, literals and comments.
+//! Formats TypeScript names, literals, lists and comments.
 
 use std::fmt::Write;
 
@@ -7,21 +7,49 @@ use pinfold_glue::api::Default;
 /// The line width of the formatter.
 pub(super) const WIDTH: usize = 100;
 
-/// Appends `text` as a JSDoc comment, wrapped to `WIDTH` columns.
+/// Appends `text` as a JSDoc comment. A comment at the top level follows an empty line.
 pub(super) fn doc(out: &mut String, indent: &str, text: &str) {
-    let text = text.replace("*/", "* /");
     if indent.is_empty() {
         out.push('\n');
     }
-    if indent.len() + text.len() + 7 <= WIDTH {
-        let _ = writeln!(out, "{indent}/** {text} */");
-        return;
+    out.push_str(&comment(indent, &[vec![text.to_owned()]]));
+}
+
+/// Returns a JSDoc comment, wrapped to `WIDTH` columns. Each text of a paragraph starts a line.
+pub(super) fn comment(indent: &str, paragraphs: &[Vec<String>]) -> String {
+    let width = WIDTH - indent.len() - " * ".len();
+    let mut lines = Vec::new();
+    for paragraph in paragraphs {
+        if !lines.is_empty() {
+            lines.push(String::new());
+        }
+        lines.extend(paragraph.iter().flat_map(|text| wrapped(&text.replace("*/", "* /"), width)));
     }
-    let _ = writeln!(out, "{indent}/**");
-    for line in wrapped(&text, WIDTH - indent.len() - " * ".len()) {
-        let _ = writeln!(out, "{indent} * {line}");
+    if let [line] = lines.as_slice()
+        && indent.len() + line.len() + "/**  */".len() <= WIDTH
+    {
+        return format!("{indent}/** {line} */\n");
     }
-    let _ = writeln!(out, "{indent} */");
+
+    let mut out = format!("{indent}/**\n");
+    for line in lines {
+        let _ = writeln!(out, "{}", format!("{indent} * {line}").trim_end());
+    }
+    out + indent + " */\n"
+}
+
+/// Returns `items` between `start` and `end`, on one line if they fit and otherwise one on each.
+pub(super) fn list(indent: &str, start: &str, items: &[String], end: &str) -> String {
+    let line = format!("{indent}{start}{}{end}", items.join(", "));
+    if line.len() <= WIDTH {
+        return line + "\n";
+    }
+
+    let mut out = format!("{indent}{start}\n");
+    for item in items {
+        let _ = writeln!(out, "{indent}  {item},");
+    }
+    out + indent + end + "\n"
 }
 
 /// Wraps `text` into lines of at most `width` columns.
