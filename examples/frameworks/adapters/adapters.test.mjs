@@ -31,6 +31,12 @@ const LIBRARIES = {
 };
 
 for (const [name, open] of Object.entries(LIBRARIES)) {
+  test(`the pool of ${name} is not taken for a transaction`, async (t) => {
+    const [adapt, db, , close] = open();
+    t.after(() => close());
+    assert.throws(() => adapt(db), /expected a transaction/);
+  });
+
   test(`a commit in ${name} gives one job, and a rollback none`, async (t) => {
     const [[adapt, db, transaction, close], server] = [open(), await Server.start()];
     const app = new App("/shop", { hosts: server.address });
@@ -38,7 +44,7 @@ for (const [name, open] of Object.entries(LIBRARIES)) {
       await app.close();
       await Promise.all([close(), server.stop()]);
     });
-    await app.outbox(adapt(db), { table: `${name}_outbox` }).createTable();
+    await app.outbox(adapt(db, { isPool: true }), { table: `${name}_outbox` }).createTable();
     let send;
     const sent = new Promise((resolve) => {
       send = app.task("send", (text) => resolve(text), { key: (text) => text });
