@@ -77,8 +77,8 @@ pub(crate) struct WorkArgs {
     /// limit].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     max_memory_per_child: Option<u64>,
-    /// Kills a process as soon as it uses more memory than this, and fails its job. 0 means no
-    /// limit [default: 80% of the memory of the machine or container].
+    /// Kills a process as soon as it uses more memory than this, and fails the attempt. 0 means
+    /// no limit [default: 80% of the memory of the machine or container].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(super) memory_limit: Option<u64>,
     /// Gives running jobs and exit handlers this long to finish after SIGTERM or Ctrl-C.
