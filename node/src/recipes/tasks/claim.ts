@@ -18,22 +18,22 @@ export interface FailOptions {
 const FAIL_NAMES: argument.Names<FailOptions> = { retryable: 1, error: 1 };
 
 /**
- * A task that this client has claimed. If the task is lost, `signal` aborts and a result cannot be
+ * A job that this client has claimed. If the job is lost, `signal` aborts and a result cannot be
  * committed.
  *
- * If the claim is declared with `await using`, the block must complete, fail or release the task.
+ * If the claim is declared with `await using`, the block must complete, fail or release the job.
  * If the block exits without doing so, for example because it throws, the attempt counts as failed.
- * Call `release` to return the task to the queue without counting the attempt.
+ * Call `release` to return the job to the queue without counting the attempt.
  */
 export class Claim extends Held {
-  /** The ID of the task. */
+  /** The ID of the job. */
   readonly task: string;
   readonly payload: Buffer;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** The fencing token, which increases each time the task is assigned or claimed. */
+  /** The fencing token, which increases each time the job is assigned or claimed. */
   readonly token: bigint;
-  /** The name of the task's handler, or an empty string if the task is unnamed. */
+  /** The name of the job's handler, or an empty string if the job is unnamed. */
   readonly name: string;
   readonly #reports = new ProgressReports((data) =>
     this.inbox.recipe("claim_progress", () => [this.recipe, data], record.done),
@@ -55,8 +55,8 @@ export class Claim extends Held {
   }
 
   /**
-   * Reports progress on the task, with up to 16 KiB of `data`. Rejects with `CLAIM_LOST` if this
-   * client has lost the task.
+   * Reports progress on the job, with up to 16 KiB of `data`. Rejects with `CLAIM_LOST` if this
+   * client has lost the job.
    */
   progress(data: DataLike): Promise<void> {
     try {

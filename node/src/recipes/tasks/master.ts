@@ -112,6 +112,8 @@ export class Master extends Recipe {
    * the `own` strategy. It is safe to respond late. If the worker has left or is full by then, the
    * master emits the event again. If the job is gone, the call has no effect.
    *
+   * A `worker` that is null or undefined counts as empty.
+   *
    * @param task The ID of the job.
    * @param worker The ID of one of the workers listed in the event. If empty, the job waits until
    * one of those workers changes or a new worker becomes available.

@@ -338,7 +338,7 @@ export class TaskQueue {
    * Waits until a job is available and claims it, without involving a master. The result's `signal`
    * aborts if this client loses the job.
    *
-   * Aborting `options.signal` ends the wait.
+   * An omitted `worker` counts as empty. Aborting `options.signal` ends the wait.
    *
    * @param worker The worker ID to claim under, which must be unique among live workers. If another
    * client is using the ID, the call waits until that client is gone. If empty, a unique ID is

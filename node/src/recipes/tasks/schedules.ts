@@ -13,8 +13,8 @@ import type { WaitOptions } from "../hold";
 import { submitOptions } from "./queue";
 
 /**
- * Options for `Schedules.add`. Set either `cron` or `everyMs` to specify when tasks are due. The
- * inherited options apply to each task that the schedule submits.
+ * Options for `Schedules.add`. Set either `cron` or `everyMs` to specify when jobs are due. The
+ * inherited options apply to each job that the schedule submits.
  */
 export interface ScheduleOptions
   extends Omit<SubmitOptions, "delayMs" | "notBeforeMs" | "key">,
@@ -26,12 +26,12 @@ export interface ScheduleOptions
   readonly cron?: string | undefined;
   /** The time zone for `cron`, such as `Europe/Berlin`. Default: UTC. */
   readonly zone?: string | undefined;
-  /** The interval between tasks, in milliseconds. Must be at least 100. */
+  /** The interval between jobs, in milliseconds. Must be at least 100. */
   readonly everyMs?: bigint | number | undefined;
   /** The policy for runs that were missed because no master was available. Default: `once`. */
   readonly missed?: MissedTimes | undefined;
   /**
-   * Whether to skip a run while the task of the previous run is waiting, running or waiting for a
+   * Whether to skip a run while the job of the previous run is waiting, running or waiting for a
    * retry. Default: `false`.
    */
   readonly skipOverlap?: boolean | undefined;
@@ -41,7 +41,7 @@ const TIMING_NAMES = { cron: 1, zone: 1, everyMs: 1, missed: 1, skipOverlap: 1 }
 const OPTION_NAMES = { ...TIMING_NAMES, ...SUBMIT_OPTIONS, ...SIGNAL };
 
 /**
- * The recurring schedules of a task queue. The leading `Master` submits exactly one task each time
+ * The recurring schedules of a task queue. The leading `Master` submits exactly one job each time
  * a schedule is due.
  */
 export class Schedules {
@@ -55,7 +55,7 @@ export class Schedules {
   }
 
   /**
-   * Adds a schedule whose tasks have the given `payload`, which can be up to 500,000 bytes.
+   * Adds a schedule whose jobs have the given `payload`, which can be up to 500,000 bytes.
    *
    * Adding an identical schedule again has no effect, so a program can call this method every time
    * it starts. If a schedule with the same name has a different definition, this method replaces

@@ -29,8 +29,12 @@ pub(super) fn paragraphs(class: &Class, method: &Method) -> Vec<Vec<String>> {
     let is_unmentioned = |code: &&str| !GENERAL_ERRORS.contains(code) && !summary.contains(code);
     let errors: Vec<&str> =
         method.operation.errors.iter().copied().filter(is_unmentioned).collect();
-    if !errors.is_empty() {
-        summary += &format!(" Can reject with `{}`.", errors.join("` or `"));
+    match errors.as_slice() {
+        [] => {}
+        [only] => summary += &format!(" Can reject with `{only}`."),
+        [others @ .., last] => {
+            summary += &format!(" Can reject with `{}` or `{last}`.", others.join("`, `"));
+        }
     }
 
     let note = method.note.map(str::to_owned).into_iter().collect();

@@ -84,7 +84,7 @@ fn task_queue() -> Class {
             .with("worker", optional_worker("worker?: string"))
             .options("ClaimOptions", "CLAIM_NAMES")
             .decoder(Expression("new Claim(this.#inbox, value)"))
-            .note("Aborting `options.signal` ends the wait."),
+            .note("An omitted `worker` counts as empty. Aborting `options.signal` ends the wait."),
     ];
     Class { name: "TaskQueue", file: "tasks/queue.ts", inbox: OWN_INBOX, sources: &[ROOT], methods }
 }
@@ -130,7 +130,8 @@ fn master() -> Class {
         sources: &[("recipe", Value("this.#recipe"))],
         methods: vec![
             Method::new("assign", "master_assign")
-                .with("worker", optional_worker("worker: Choice = null")),
+                .with("worker", optional_worker("worker: Choice = null"))
+                .note("A `worker` that is null or undefined counts as empty."),
             Method::new("stop", "master_stop")
                 .call(Call::Delegated("end(this.#inbox, this.#recipe, \"master_stop\")")),
         ],
