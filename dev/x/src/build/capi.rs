@@ -101,6 +101,7 @@ fn test(prefix: &Path, is_selected: impl Fn(&str) -> bool) -> Result<()> {
         ("headers".to_owned(), Box::new(checks::headers)),
         ("members.cpp".to_owned(), Box::new(checks::members)),
         ("cmake".to_owned(), Box::new(checks::cmake)),
+        ("cmake-macos".to_owned(), Box::new(|_| checks::cmake_for_macos())),
     ];
     for program in programs::tests()? {
         checks.push((program.name(), Box::new(move |prefix| program.run(prefix))));
@@ -187,6 +188,12 @@ pub(crate) fn versioned_name(target: Target, version: &str) -> String {
     }
 }
 
+/// Returns the name under which programs load the shared library. macOS calls it the install name.
+fn soname(target: Target) -> String {
+    let name = versioned_name(target, ABI_VERSION);
+    if target.os == OperatingSystem::MacOs { format!("@rpath/{name}") } else { name }
+}
+
 /// Returns the symbols that the shared library must export.
 pub(crate) fn symbols() -> Result<BTreeSet<String>> {
     let text = fs::read_to_string(workspace::root().join("include/pinfold.symbols"))?;
@@ -208,15 +215,18 @@ pub(crate) fn install_interface(target: Target, prefix: &Path) -> Result<()> {
         ("../server/packaging/THIRD-PARTY-NOTICES", "share/doc/pinfold/THIRD-PARTY-NOTICES"),
         ("pinfold.h", "include/pinfold.h"),
         ("pinfold.hpp", "include/pinfold.hpp"),
-        ("cmake/PinfoldConfig.cmake", "lib/cmake/Pinfold/PinfoldConfig.cmake"),
     ] {
         files::copy(&sources.join(from), &prefix.join(to))?;
     }
     for (template, to) in [
         ("pinfold.pc.in", "pkgconfig/pinfold.pc"),
+        ("cmake/PinfoldConfig.cmake.in", "cmake/Pinfold/PinfoldConfig.cmake"),
         ("cmake/PinfoldConfigVersion.cmake.in", "cmake/Pinfold/PinfoldConfigVersion.cmake"),
     ] {
-        let text = fs::read_to_string(sources.join(template))?.replace("@VERSION@", VERSION);
+        let text = fs::read_to_string(sources.join(template))?
+            .replace("@VERSION@", VERSION)
+            .replace("@LIBRARY@", &versioned_name(target, VERSION))
+            .replace("@SONAME@", &soname(target));
         files::replace(&lib.join(to), |path| Ok(fs::write(path, text)?))?;
     }
     Ok(())

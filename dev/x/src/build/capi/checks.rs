@@ -7,9 +7,14 @@ use anyhow::{Result, ensure};
 use fs_err as fs;
 
 use crate::build::binary::Binary;
-use crate::build::target::Target;
+use crate::build::target::{OperatingSystem, Target};
 use crate::build::workspace;
 use crate::step;
+
+const CMAKE_TOOLS: &[&str] = &["cmake", "make", "c++"];
+
+/// The example that the CMake project builds.
+const HELLO: &str = "examples/01-hello";
 
 /// Checks that the shared library exports exactly the symbols in `include/pinfold.symbols`.
 pub(super) fn symbols(prefix: &Path) -> Result<()> {
@@ -98,20 +103,57 @@ fn instantiations(line: &str) -> Vec<String> {
     }
 }
 
-/// Builds a CMake project that uses the package, and runs a program for each library target.
+/// Builds a CMake project that uses the package, and runs a program for each library target. Then
+/// installs one of them together with the shared library, and runs that copy.
 pub(super) fn cmake(prefix: &Path) -> Result<()> {
-    if step::skip_without(&["cmake", "make", "c++"], "the CMake package") {
+    if step::skip_without(CMAKE_TOOLS, "the CMake package") {
         return Ok(());
     }
     let dir = tempfile::tempdir()?;
-    let (build, hello) = (dir.path().join("build"), workspace::root().join("examples/01-hello"));
-    let mut configure = Command::new("cmake");
-    configure.arg("-S").arg(workspace::root().join("bindings/c/tests/cmake")).arg("-B").arg(&build);
-    configure.arg(format!("-DCMAKE_PREFIX_PATH={}", prefix.display()));
-    step::output(configure.arg(format!("-DSOURCES={}", hello.display())))?;
+    let (build, bundle) = (dir.path().join("build"), dir.path().join("bundle"));
+    configure(prefix, &build)?;
     step::output(Command::new("cmake").arg("--build").arg(&build))?;
-    for program in ["shared", "archive", "wrapper"] {
-        step::expect_output(&mut Command::new(build.join(program)), &hello.join("expected.txt"))?;
+    step::output(&mut install(&build, &bundle))?;
+
+    let expected = workspace::root().join(HELLO).join("expected.txt");
+    for program in ["build/shared", "build/archive", "build/wrapper", "bundle/bin/shared"] {
+        step::expect_output(&mut Command::new(dir.path().join(program)), &expected)?;
     }
     Ok(())
+}
+
+/// Checks that CMake installs the library of the macOS package under the name that programs load.
+///
+/// Nothing is linked, so a text file stands in for the library, and any host can run the check.
+pub(super) fn cmake_for_macos() -> Result<()> {
+    if step::skip_without(CMAKE_TOOLS, "the CMake package for macOS") {
+        return Ok(());
+    }
+    let target = Target { os: OperatingSystem::MacOs, ..Target::HOST };
+    let dir = tempfile::tempdir()?;
+    let [prefix, build, bundle] = ["prefix", "build", "bundle"].map(|name| dir.path().join(name));
+    super::install_interface(target, &prefix)?;
+    fs::write(prefix.join("lib").join(super::versioned_name(target, super::VERSION)), "library")?;
+
+    configure(&prefix, &build)?;
+    step::output(install(&build, &bundle).args(["--component", "library"]))?;
+    let loaded = bundle.join("lib/libpinfold.0.dylib");
+    ensure!(loaded.is_file(), "{} is missing, or is a dangling link", loaded.display());
+    Ok(())
+}
+
+/// Configures the project in `bindings/c/tests/cmake` with the package at `prefix`.
+fn configure(prefix: &Path, build: &Path) -> Result<()> {
+    let root = workspace::root();
+    let mut cmake = Command::new("cmake");
+    cmake.arg("-S").arg(root.join("bindings/c/tests/cmake")).arg("-B").arg(build);
+    cmake.arg(format!("-DCMAKE_PREFIX_PATH={}", prefix.display()));
+    step::output(cmake.arg(format!("-DSOURCES={}", root.join(HELLO).display()))).map(drop)
+}
+
+/// Returns a command that installs the project in `build` under `destination`.
+fn install(build: &Path, destination: &Path) -> Command {
+    let mut cmake = Command::new("cmake");
+    cmake.arg("--install").arg(build).arg("--prefix").arg(destination);
+    cmake
 }
