@@ -17,7 +17,7 @@ const KUBERNETES: &[&str] = &["kubernetes-server=1.34.3", "etcd=3.4.16", "openss
 const TESTS: &str = "server/packaging/tests";
 const API_SERVER_TESTS: &str = "server/packaging/tests/test_api_server.py";
 const MACHINE_TESTS: &str = "server/packaging/tests/machines";
-const NAME_TESTS: &str = "dev/cases/names";
+const NAME_TESTS: &str = "dev/chaos/names";
 const REQUIREMENTS: &str = include_str!("../../../../server/packaging/tests/requirements.txt");
 
 /// Runs the tests that `args` names. Without a name, it runs none.

@@ -8,13 +8,13 @@ use super::Job;
 use crate::build::{node, python, third_party, workspace};
 use crate::{files, step};
 
-const REQUIREMENTS: &str = include_str!("../../../cases/neighbours/requirements.txt");
-const NODE_PACKAGES: &str = include_str!("../../../cases/neighbours/package.json");
+const REQUIREMENTS: &str = include_str!("../../../../python/tests/neighbours/requirements.txt");
+const NODE_PACKAGES: &str = include_str!("../../../../python/tests/neighbours/package.json");
 
 /// Only the long form runs the test with pm2.
-const PM2: &str = include_str!("../../../cases/neighbours/pm2/package.json");
+const PM2: &str = include_str!("../../../../python/tests/neighbours/pm2/package.json");
 
-/// Runs the tests in `dev/cases/neighbours`. Every library reports only to a mock on loopback.
+/// Runs the tests in `python/tests/neighbours`. Each library reports only to a mock on loopback.
 pub(super) fn test(job: &Job) -> Result<()> {
     let interpreter = python::interpreter_with("neighbours-python", REQUIREMENTS)?;
     node::prepare()?;
@@ -27,7 +27,7 @@ pub(super) fn test(job: &Job) -> Result<()> {
     }
 
     let mut pytest = Command::new(interpreter);
-    pytest.current_dir(workspace::root().join("dev/cases/neighbours"));
+    pytest.current_dir(workspace::root().join("python/tests/neighbours"));
     // Node finds the packages above the directory of each test.
     pytest.args(["-m", "pytest", "--quiet", "--basetemp"]).arg(modules.with_file_name("tests"));
     pytest.env_remove("PYTHONDONTWRITEBYTECODE");
