@@ -1,9 +1,6 @@
 //! `cargo x test jobs`: runs the job cases in Python and Node against Pinfold.
 //!
-//! Arguments select the cases whose name contains them. With `--handover`, the program instead
-//! runs the table of the hand-over, and passes the other arguments to pytest.
-
-mod handover;
+//! Arguments select the cases whose name contains them.
 
 use std::process::ExitCode;
 
@@ -15,11 +12,8 @@ use xtask::build::{node, python, workspace};
 use xtask::step;
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    step::finish(match arguments.split_first() {
-        Some((first, rest)) if first == "--handover" => handover::run(rest),
-        _ => run(&arguments),
-    })
+    let filters: Vec<String> = std::env::args().skip(1).collect();
+    step::finish(run(&filters))
 }
 
 fn run(filters: &[String]) -> Result<()> {

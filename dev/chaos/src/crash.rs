@@ -29,7 +29,7 @@ const CONFIG: Config = Config { size: 1, settings: "snapCount=2000\n", is_faulty
 
 /// Kill a server repeatedly during pipelined writes and check the data that it recovers
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Number of times to kill the server
     #[arg(long, default_value_t = 50)]
     rounds: u32,
@@ -48,7 +48,7 @@ struct Report {
 }
 
 /// Runs the scenario. Fails if the server loses or invents data, or does not recover.
-pub fn run(args: &Args) -> Result<()> {
+pub(crate) fn run(args: &Args) -> Result<()> {
     let program = args.scenario.server.program()?;
     xtask::scenario::run(args.scenario.folder.as_deref(), async |dir| {
         let mut cluster = Cluster::on_loopback(&program, dir, CONFIG).await?;

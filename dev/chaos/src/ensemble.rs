@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, Config};
 /// Prints the client address and the log file of each server. The files of server N are N/zoo.cfg,
 /// N/data and N/server.log.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Number of servers
     #[arg(default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     servers: u8,
@@ -30,7 +30,7 @@ pub struct Args {
 }
 
 /// Runs the ensemble until the process is interrupted. Fails if all servers exit first.
-pub fn run(args: &Args) -> Result<()> {
+pub(crate) fn run(args: &Args) -> Result<()> {
     let program = args.server.program()?;
     let settings: String = args.settings.iter().map(|line| format!("{line}\n")).collect();
     let config = Config { size: args.servers.into(), settings: &settings, is_faulty: false };

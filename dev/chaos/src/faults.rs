@@ -32,7 +32,7 @@ const SETTINGS: &str = "tickTime=2000\nsnapCount=3000\npinfold.digestEvery=200\n
 /// narrow and stuck links, and slow and full disks. After a violation, exits with status 1 and
 /// keeps the data and logs of all servers.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Duration of the run in minutes; fractions are allowed
     #[arg(long, default_value_t = 1.0)]
     minutes: f64,
@@ -68,7 +68,7 @@ struct Report {
 }
 
 /// Runs the scenario. Fails if a client observes a violation or a server does not recover.
-pub fn run(args: &Args) -> Result<()> {
+pub(crate) fn run(args: &Args) -> Result<()> {
     if let Some(cap_mib) = args.overload {
         return overload::run(args, cap_mib);
     }

@@ -53,7 +53,7 @@ const SERVER_FAULTS: [Fault; 5] =
 /// keep waiting beside a free slot. If a seed fails, prints the lines of the handlers' ledger that
 /// prove it, keeps all logs, and exits with status 1.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Run the seeds from A up to, but not including, B
     #[arg(long, value_name = "A..B", default_value = "0..20", value_parser = parse_seeds)]
     seeds: Range<u64>,
@@ -71,7 +71,7 @@ pub struct Args {
 }
 
 /// Runs the selected seeds, one after another. Fails if any of them breaks a promise.
-pub fn run(args: &Args) -> Result<()> {
+pub(crate) fn run(args: &Args) -> Result<()> {
     let programs: Vec<Program> =
         LANGUAGES.into_iter().map(languages::fleet).collect::<Result<_>>()?;
     let (pinfold, seconds) = (args.server.program()?, args.seconds);

@@ -31,7 +31,7 @@ const HOSTS: usize = 6;
 /// write and no session may be lost. If a case fails, exits with status 1 and keeps the data and
 /// logs of the servers.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Run only these cases [default: all]
     #[arg(long, value_delimiter = ',', value_name = "CASE")]
     only: Vec<Case>,
@@ -58,7 +58,7 @@ impl fmt::Display for Report {
 }
 
 /// Runs the selected cases, or reports them as skipped if network namespaces are unavailable.
-pub fn run(args: &Args) -> Result<()> {
+pub(crate) fn run(args: &Args) -> Result<()> {
     if !Network::is_available("the lifecycle scenario") {
         return Ok(());
     }

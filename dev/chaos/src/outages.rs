@@ -51,7 +51,7 @@ const WARM_UP_ROUNDS: u32 = 12;
 /// a third, the members of a partitioner go through one cycle of kills, pauses, an outage and a
 /// rolling deployment for every six outages.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Number of outages
     #[arg(long, default_value_t = 200)]
     rounds: u32,
@@ -128,7 +128,7 @@ impl fmt::Display for Report {
 
 /// Runs the scenario. Fails if a recipe does not recover, a holder's write breaks a rule, or a
 /// program leaks resources.
-pub fn run(args: &Args) -> Result<()> {
+pub(crate) fn run(args: &Args) -> Result<()> {
     let programs = LANGUAGES.iter().map(|language| languages::outages(language));
     let programs: Vec<Program> = programs.collect::<Result<_>>()?;
     let holder_programs = holders::LANGUAGES.into_iter().map(languages::holder);

@@ -28,7 +28,7 @@ use crate::site::{self, Site};
 /// be misled by a restore. If a sequence fails, prints its steps, keeps the data and logs of its
 /// servers, and exits with status 1.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Run the seeds from A up to, but not including, B; odd seeds set reconfigEnabled
     #[arg(long, value_name = "A..B", default_value = "0..16", value_parser = parse_seeds)]
     seeds: Range<u64>,
@@ -46,7 +46,7 @@ pub struct Args {
 }
 
 /// Runs the selected sequences, or reports them as skipped if network namespaces are unavailable.
-pub fn run(args: &Args) -> Result<()> {
+pub(crate) fn run(args: &Args) -> Result<()> {
     let program = args.server.program()?;
     site::run_in_parallel("recovery", args.seeds.clone(), args.jobs.into(), |seed, network| {
         let (name, plan) = (format!("seed-{seed}"), Plan::draw(seed, args.steps));

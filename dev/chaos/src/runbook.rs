@@ -29,7 +29,7 @@ const PAGE: &str = "docs/runbook.md";
 /// The servers use TLS and ACLs.
 /// If a procedure fails, exits with status 1 and keeps the data and logs of its servers.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Run only these procedures [default: all]
     #[arg(long, value_delimiter = ',', value_name = "PROCEDURE")]
     only: Vec<Procedure>,
@@ -50,7 +50,7 @@ pub struct Args {
 }
 
 /// Runs the selected procedures, or reports them as skipped if network namespaces are unavailable.
-pub fn run(args: &Args) -> Result<()> {
+pub(crate) fn run(args: &Args) -> Result<()> {
     let mut tests = match_tests(&read_page()?)?;
     tests.retain(|(procedure, _)| args.only.is_empty() || args.only.contains(procedure));
     let program = args.server.program()?;

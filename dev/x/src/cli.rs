@@ -67,6 +67,7 @@ enum Part {
     PlantedBugs(test::tally::Filter),
     /// Run the shared job cases in Python and Node
     Jobs(tools::Args),
+    Handover(test::handover::Args),
     Examples(examples::Args),
     Guides(guides::Args),
     /// Test the console in Chromium and take a screenshot of each page
@@ -106,6 +107,7 @@ pub fn run() -> Result<()> {
         Command::Part(Part::SimActivity(args)) => test::tally::run_simulation("scenarios", args),
         Command::Part(Part::PlantedBugs(args)) => test::tally::run_simulation("planted_bugs", args),
         Command::Part(Part::Jobs(args)) => tools::run("pinfold-job-cases", args),
+        Command::Part(Part::Handover(args)) => test::handover::run(args),
         Command::Part(Part::Examples(args)) => examples::run(args),
         Command::Part(Part::Guides(args)) => guides::run(args),
         Command::Part(Part::Console) => console::run(),

@@ -5,6 +5,7 @@
 
 pub(crate) mod deadline;
 mod executables;
+pub(crate) mod handover;
 pub mod parallel;
 mod parts;
 mod progress;

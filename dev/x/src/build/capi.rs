@@ -118,7 +118,7 @@ fn test(prefix: &Path, is_selected: impl Fn(&str) -> bool) -> Result<()> {
 }
 
 /// Builds the library in the development profile and installs it under `prefix`.
-pub fn install_development(prefix: &Path) -> Result<()> {
+pub(crate) fn install_development(prefix: &Path) -> Result<()> {
     install(&build(false)?, prefix, false)
 }
 

@@ -67,7 +67,7 @@ pub fn interpreter() -> Result<PathBuf> {
 }
 
 /// Like [`interpreter`], but with the tests' requirements. `target/venv` links to the environment.
-pub fn test_interpreter() -> Result<PathBuf> {
+pub(crate) fn test_interpreter() -> Result<PathBuf> {
     let built = workspace::library("pinfold-python")?;
     let python = install(&built, "python-tests", TEST_REQUIREMENTS)?;
     let environment = python.ancestors().nth(2).expect("the interpreter is in bin/");
@@ -125,7 +125,7 @@ fn check_stubs(python: &Path) -> Result<()> {
 }
 
 /// Returns a command that runs the tests of the package in `dir` in several processes.
-pub fn pytest(python: &Path, dir: &Path) -> Command {
+pub(crate) fn pytest(python: &Path, dir: &Path) -> Command {
     let mut command = Command::new(python);
     command.current_dir(dir).args(["-m", "pytest", "--quiet", "--dist=worksteal"]);
     command.arg(format!("--numprocesses={}", parallel::per_core(3)));
@@ -151,7 +151,7 @@ fn test_with_old_gevent(python: &Path) -> Result<()> {
 }
 
 /// Runs a [`pytest`] command and adds its tests to the report for `cargo x test`.
-pub fn run_and_count(pytest: &mut Command) -> Result<()> {
+pub(crate) fn run_and_count(pytest: &mut Command) -> Result<()> {
     let mut summary = String::new();
     let result = step::run_inspecting(pytest, |line| {
         if line.contains(" passed") || line.contains(" failed") {

@@ -65,7 +65,7 @@ const NODE: Part =
 const JOBS: Part =
     Part::new("jobs", "Run the shared job cases in Python and Node").runs("part jobs");
 const HANDOVER: Part = Part::new("handover", "Test jobs that wait for a busy event loop or a lock")
-    .runs("part jobs --handover")
+    .runs("part handover")
     .options("-m quick", "");
 const RUST: Part = Part::new("rust", "Run the unit and integration tests of the product")
     .runs("part rust")
