@@ -72,7 +72,7 @@ pub(crate) fn is_before(version: &str, release: (u32, u32)) -> bool {
 mod tests {
     #[test]
     fn every_listed_case_exists() {
-        let cases = pinfold_cases::case::Subject::Client.load_cases().unwrap();
+        let cases = pinfold_conformance::case::Subject::Client.load_cases().unwrap();
         for name in super::CASES.iter().map(|(name, ..)| name).chain(super::FALLBACK_CASES) {
             assert!(cases.iter().any(|case| case.name == *name), "no case is named {name:?}");
         }

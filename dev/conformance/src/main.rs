@@ -4,7 +4,7 @@
 //! [`commands`] parse the arguments, start the servers and report the results. They use four
 //! engines:
 //!
-//! - [`pinfold_cases`] runs the JSON cases in `cases/` through a driver for each language (see
+//! - The library in `runner/` runs the JSON cases in `cases/` through each language's driver (see
 //!   `DRIVERS.md`). All languages and servers share the cases, so none of them can drift alone.
 //! - [`suite`] checks the wire protocol over raw sockets (see `WIRE.md`).
 //! - [`differential`] sends the same random requests to both servers and compares the replies.

@@ -10,8 +10,8 @@ use std::process::{ExitCode, Stdio};
 
 use anyhow::{Result, bail};
 use clap::ValueEnum;
-use pinfold_cases::case::{Case, Subject};
-use pinfold_cases::matrix::Matrix;
+use pinfold_conformance::case::{Case, Subject};
+use pinfold_conformance::matrix::Matrix;
 use xtask::build::languages::{LANGUAGES, Program};
 use xtask::build::zookeeper;
 use xtask::step;

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use pinfold_cases::json_files;
+use pinfold_conformance::json_files;
 use xtask::build::workspace;
 use xtask::step;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, bail};
-use pinfold_cases::pattern::glob_matches;
+use pinfold_conformance::pattern::glob_matches;
 use serde::Serialize;
 
 use super::probe::Observations;

@@ -20,9 +20,8 @@ const CLIPPY: &str = "clippy-driver";
 const FEATURES: &str = "pinfold-features";
 
 /// The packages whose lints and tests `cargo x test` leaves to the extended level.
-pub(crate) const HARNESSES: [&str; 9] = [
+pub(crate) const HARNESSES: [&str; 8] = [
     "pinfold-bench",
-    "pinfold-cases",
     "pinfold-chaos",
     "pinfold-conformance",
     "pinfold-demo",

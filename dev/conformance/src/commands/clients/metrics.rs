@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use pinfold_cases::pattern::glob_matches;
+use pinfold_conformance::pattern::glob_matches;
 use xtask::build::workspace;
 
 const PAGE: &str = "docs/compatibility.md";

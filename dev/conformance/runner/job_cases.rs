@@ -5,8 +5,8 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use pinfold_cases::case::Subject;
-use pinfold_cases::matrix::Matrix;
+use pinfold_conformance::case::Subject;
+use pinfold_conformance::matrix::Matrix;
 use pinfold_testkit::ServerProcess;
 use xtask::build::{node, python, workspace};
 use xtask::step;
