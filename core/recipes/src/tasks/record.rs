@@ -221,6 +221,7 @@ pub(crate) struct Scheduling {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CancelledRun {
     /// The ID under which the task ran, which a replay can change.
+    #[serde(rename = "task")]
     pub(crate) task: CompactId,
     /// The time of the cancellation, in milliseconds since the Unix epoch.
     #[serde(rename = "at")]
@@ -546,7 +547,7 @@ pub(crate) struct DeadHead {
     #[serde(rename = "ended", default, skip_serializing_if = "is_default")]
     pub(crate) ended_ms: i64,
     /// The original task header, which a replay needs. Absent if the task record was invalid.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "task", default, skip_serializing_if = "Option::is_none")]
     pub(crate) task: Option<Box<TaskHead>>,
     /// The input whose failure caused this one. Retrying that input revives this task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -580,7 +581,7 @@ pub(crate) struct ProgressHead {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyHead {
     pub(crate) id: String,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "task", default, skip_serializing_if = "String::is_empty")]
     pub(crate) task: String,
 }
 
@@ -638,7 +639,7 @@ pub(crate) struct WorkerHead {
     #[serde(rename = "lingering", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering_keys: Vec<String>,
     /// The task of each such handler, whether or not it has a limit.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "lingering_tasks", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering_tasks: Vec<CompactId>,
 }
 
@@ -666,7 +667,7 @@ pub(crate) struct ExclusiveSlots {
     /// The maximum number of such tasks that the master may assign at once.
     pub(crate) capacity: u32,
     /// The names of the functions whose tasks never share a process.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(rename = "functions", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) functions: BTreeSet<String>,
 }
 

@@ -24,6 +24,7 @@ struct DefinitionView {
     timing: Timing,
     missed: MissedTimes,
     skips_overlap: bool,
+    #[serde(rename = "function")]
     function: String,
     payload: Excerpt,
     is_paused: bool,

@@ -26,6 +26,7 @@ pub(super) struct TaskRow {
     /// The kind of record.
     state: &'static str,
     job_state: JobState,
+    #[serde(rename = "function")]
     function: String,
     key: String,
     attempt: u32,

@@ -16,6 +16,7 @@ pub struct WorkerView {
     /// or claims its own tasks.
     capacity: u32,
     assigned: u64,
+    #[serde(rename = "functions")]
     functions: Vec<String>,
     abilities: Vec<String>,
     is_paused: bool,

@@ -27,6 +27,7 @@ pub enum Step {
     /// A task has been created or replaced.
     Stored {
         /// The ID of the task.
+        #[serde(rename = "task")]
         task: String,
         /// The name of its function.
         name: String,
@@ -43,6 +44,7 @@ pub enum Step {
     /// A task can run. The caller must start or skip it.
     Ready {
         /// The ID of the task.
+        #[serde(rename = "task")]
         task: String,
         /// The name of its function.
         name: String,
@@ -51,6 +53,7 @@ pub enum Step {
     /// handler if it is running.
     Dead {
         /// The ID of the task.
+        #[serde(rename = "task")]
         task: String,
         /// The name of its function.
         name: String,
@@ -66,6 +69,7 @@ pub enum Step {
     /// A submission is complete.
     Submitted {
         /// The task of each call in the batch.
+        #[serde(rename = "tasks")]
         tasks: Vec<String>,
         /// For each call, whether its task existed.
         existed: Vec<bool>,

@@ -137,6 +137,7 @@ struct PurgedHead {
     has_progress: bool,
     follows: Option<CompactId>,
     /// The task in a dead letter.
+    #[serde(rename = "task")]
     task: Option<Box<PurgedHead>>,
 }
 

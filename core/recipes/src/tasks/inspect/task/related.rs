@@ -39,6 +39,7 @@ pub(in crate::tasks::inspect) struct Relations {
 #[derive(Debug, Default, Serialize)]
 pub struct RelatedTask {
     id: String,
+    #[serde(rename = "function")]
     function: String,
     /// The kind of record, or `None` if the task does not exist or the user may not read it.
     state: Option<&'static str>,

@@ -50,6 +50,7 @@ pub(crate) struct ScheduleHead {
     pub(crate) missed: MissedTimes,
     /// The template for the header of each task. The submission ID and time are filled in for each
     /// task.
+    #[serde(rename = "task")]
     pub(crate) task: TaskHead,
     /// The starting point for computing due times, in milliseconds since the Unix epoch. If this
     /// field is absent, we use the modification time of the schedule's znode. That time comes from

@@ -56,6 +56,7 @@ pub(crate) struct RecordHead {
     /// The needs of the task in a dead letter, which include its function.
     needs: Needs,
     /// The task in a dead letter.
+    #[serde(rename = "task")]
     task: Option<Box<RecordHead>>,
 }
 
